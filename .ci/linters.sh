@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The linters that the scripts in .ci share. Each is installed at its first use, in target/ or from Debian.
+# The linters and the test runner that the scripts in .ci share. Each is installed at its first use, in target/ or from Debian.
 repository=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
 # `from_conda NAME=VERSION` puts a program into PATH, unless one with that name is there.
@@ -13,6 +13,12 @@ from_conda() {
 from_debian() {
     local install=(apt-get install -y -qq --no-install-recommends "${2:-$1}")
     command -v "$1" >/dev/null || "${install[@]}" || { apt-get update -qq && "${install[@]}"; }
+}
+
+# `nextest OPTION...` runs tests in one queue. Many of them mostly wait for servers.
+nextest() {
+    from_conda cargo-nextest=0.9.132
+    cargo nextest run --locked --test-threads $(($(nproc) * 3)) "$@"
 }
 
 # `python_tool ruff|mypy ARGUMENT...`

@@ -14,9 +14,10 @@ jobs:
       fail-fast: false
       matrix:
         stage: [
-          lint, search, large-search, seeds, agreement, guarantees, exclusion, reductions, upgrades, jobs, ignored,
-          test, without-servers, card-lint, card-1, card-2, copies, compare-1, compare-2, services-1, services-2,
-          clients, races-1, races-2, races-3, playground, slurm, packages, wheel, audit
+          lint, api, search, large-search, seeds, agreement, guarantees, exclusion, reductions, upgrades, jobs,
+          test-1, test-2, commands-1, commands-2, without-servers, card-lint, card-1, card-2, copies, compare-1,
+          compare-2, services-1, services-2, clients, races-1, races-2, races-3, playground, slurm, packages, wheel,
+          audit
           ]
     runs-on: ubuntu-latest
     timeout-minutes: 60
@@ -52,3 +53,16 @@ jobs:
 
       - run: .ci/nightly ${{ matrix.stage }}
         timeout-minutes: 45
+
+  # The whole program has dependencies in C, so only a Mac can show that it compiles for one.
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+
+      - uses: dtolnay/rust-toolchain@1.95.0
+
+      - run: cargo run --locked -- check

@@ -1,6 +1,6 @@
 //! A small bank with three mistakes, each beside its fix. Seeds find the mistakes, and the fixed
 //! handlers pass both under seeds and on a real Redis server:
-//! `cargo test -p leasehold-examples --test bank -- --nocapture`.
+//! `cargo test -p leasehold-examples --test bank -- --include-ignored --nocapture`.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 use std::sync::Arc;
@@ -187,34 +187,40 @@ fn transfers(seeds: u64, route: &'static str) {
 
 #[test]
 #[should_panic(expected = "a deposit is lost")]
+#[ignore = "slow"]
 fn a_read_before_the_lock_loses_a_deposit() {
     deposits(1_000, "deposit-stale");
 }
 
 #[test]
-fn a_watched_read_keeps_every_deposit() {
+#[ignore = "slow"]
+fn a_watched_read_keeps_every_deposit_nightly() {
     deposits(SEEDS, "deposit");
 }
 
 #[test]
 #[should_panic(expected = "wait for each other")]
-fn locks_in_opposite_orders_wait_forever() {
+#[ignore = "slow"]
+fn locks_in_opposite_orders_wait_forever_nightly() {
     transfers(1_000, "transfer-nested");
 }
 
 #[test]
-fn locks_taken_together_always_finish() {
+#[ignore = "slow"]
+fn locks_taken_together_always_finish_nightly() {
     transfers(SEEDS, "transfer-both");
 }
 
 /// Expects the event and not only the wrong sum, which a timeout could cause too.
 #[test]
 #[should_panic(expected = "DROPS its work")]
+#[ignore = "slow"]
 fn a_split_transfer_loses_money() {
     transfers(1_000, "transfer-split");
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_atomic_transfer_keeps_the_money() {
     transfers(SEEDS, "transfer-atomic");
 }

@@ -1,5 +1,5 @@
 //! A service that loses an update after a pause, and its fix with a fencing token, both under seeded
-//! faults. It needs no server: `cargo test -p leasehold-examples --test lost_update -- --nocapture`.
+//! faults. It needs no server: `cargo test -p leasehold-examples --test lost_update -- --include-ignored --nocapture`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,11 +73,13 @@ async fn two_deposits(sim: Sim, is_fenced: bool) -> TestResult {
 
 #[test]
 #[should_panic = "an update was lost"]
+#[ignore = "slow"]
 fn a_pause_loses_an_update_without_a_fencing_token() {
     simulate(Seeds::new(0..1_000).long_pauses(true), |sim| two_deposits(sim, false));
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fencing_token_saves_the_update() {
     let coverage = simulate(Seeds::new(0..100).long_pauses(true), |sim| two_deposits(sim, true));
     assert!(coverage.lost_leases() > 0, "{coverage}");

@@ -63,6 +63,7 @@ fn one_server() -> Vec<Server> {
 }
 
 #[test]
+#[ignore = "starts an example"]
 fn only_one_host_runs_the_cron_job() {
     let nodes = one_server();
     let mut first = Running::start("cron", &nodes, &[]);
@@ -75,6 +76,7 @@ fn only_one_host_runs_the_cron_job() {
 
 /// Nobody has the lock, but the job does not run either.
 #[test]
+#[ignore = "starts an example"]
 fn a_cron_job_without_servers_fails() {
     let nodes = one_server();
     let url = nodes[0].url();
@@ -87,6 +89,7 @@ fn a_cron_job_without_servers_fails() {
 
 /// Without a word, a new user would think that it hangs.
 #[test]
+#[ignore = "starts an example"]
 fn a_program_says_why_its_first_lock_takes_half_a_minute() {
     let nodes = servers(3);
     let mut program = Command::new(example("cron"));
@@ -103,6 +106,7 @@ fn a_program_says_why_its_first_lock_takes_half_a_minute() {
 const WAITING: &str = "waiting to become the leader";
 
 #[test]
+#[ignore = "starts an example"]
 fn another_process_becomes_the_leader_when_the_first_one_stops() {
     let nodes = one_server();
     let mut first = Running::start("leader", &nodes, &[("HOSTNAME", "web-3")]);
@@ -122,6 +126,7 @@ fn another_process_becomes_the_leader_when_the_first_one_stops() {
 }
 
 #[test]
+#[ignore = "starts an example"]
 fn the_lock_stays_taken_between_two_versions_of_a_service() {
     let nodes = one_server();
     let mut ticket = String::new();
@@ -136,6 +141,7 @@ fn the_lock_stays_taken_between_two_versions_of_a_service() {
 }
 
 #[test]
+#[ignore = "starts an example"]
 fn an_order_is_processed_by_one_request_at_a_time() {
     let nodes = one_server();
     let mut service = Running::start("web", &nodes, &[("LISTEN", "127.0.0.1:0")]);
@@ -174,6 +180,7 @@ fn an_order_is_processed_by_one_request_at_a_time() {
 }
 
 #[test]
+#[ignore = "starts an example"]
 fn only_one_backup_runs_at_a_time() {
     let nodes = one_server();
     let mut first = Running::start("backup", &nodes, &[]);
@@ -186,6 +193,7 @@ fn only_one_backup_runs_at_a_time() {
 }
 
 #[test]
+#[ignore = "starts an example"]
 fn concurrent_transfers_lose_no_money() {
     let nodes = one_server();
     let transfer = Running::start("transfer", &nodes, &[]);
@@ -194,6 +202,7 @@ fn concurrent_transfers_lose_no_money() {
 
 /// The next holder has read the account, and writes it afterwards.
 #[test]
+#[ignore = "starts an example"]
 fn redis_rejects_the_write_of_a_process_that_was_paused_for_too_long() {
     let nodes = one_server();
     let mut paused = Running::start("deposit", &nodes, &[]);
@@ -211,6 +220,7 @@ fn redis_rejects_the_write_of_a_process_that_was_paused_for_too_long() {
 /// `leasehold run` is paused with its lock, but not the script that it runs. It writes when the next
 /// holder has only read the account.
 #[test]
+#[ignore = "needs other programs"]
 fn postgresql_rejects_the_write_of_a_process_that_was_paused_for_too_long() {
     let Some(database) = Postgres::start() else { return };
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("fencing");
@@ -241,6 +251,7 @@ fn postgresql_rejects_the_write_of_a_process_that_was_paused_for_too_long() {
 
 /// Resetting the counter has the effect of a second primary that counts on from the same state.
 #[test]
+#[ignore = "starts an example"]
 fn redis_rejects_an_equal_token_from_another_holder() {
     let nodes = one_server();
     let deposit = || {
@@ -255,6 +266,7 @@ fn redis_rejects_an_equal_token_from_another_holder() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn postgresql_rejects_an_equal_token_from_another_holder() {
     let Some(database) = Postgres::start() else { return };
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("fencing");

@@ -330,6 +330,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn no_lease_is_lost_without_faults() {
         let found = estimate(&quiet(), quiet().given);
         assert_eq!(found.losses, 0);
@@ -337,6 +338,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn every_pause_beyond_the_ttl_loses_the_lease() {
         let six_an_hour = Request {
             pause_every: HOUR / 6,
@@ -355,7 +357,8 @@ mod tests {
     }
 
     #[test]
-    fn longer_renewal_intervals_lose_more_leases() {
+    #[ignore = "slow"]
+    fn longer_renewal_intervals_lose_more_leases_nightly() {
         let request = Request {
             pause_every: HOUR / 20,
             pause_length: Quantiles::of_summary(5_000_000, 9_000_000, 9_500_000).unwrap(),
@@ -379,6 +382,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn the_shortest_ttl_that_loses_few_enough_is_recommended() {
         let advise = |request: &Request| request.advise(&|_| {}).unwrap();
         let quiet = Request { max_losses_per_day: 2.0, ..quiet() };
@@ -397,7 +401,8 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_gives_the_same_answer_every_time() {
+    #[ignore = "slow"]
+    fn a_seed_gives_the_same_answer_every_time_nightly() {
         let lossy = Request { loss_ppm: 100_000, ..quiet() };
         let setting = Setting::default_for(1_000_000);
         let found = estimate(&lossy, setting);

@@ -264,6 +264,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "slow"]
     fn every_first_draw_is_accepted() {
         for profile in Profile::all() {
             let options = Options { profile, ..Options::default() };

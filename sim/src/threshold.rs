@@ -264,6 +264,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_key_that_lives_a_millisecond_longer_tolerates_more() {
         for (ttl, drift) in grid() {
             let worst = threshold(ttl, drift, Rounding::Least).unwrap();
@@ -284,6 +285,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn the_report_is_up_to_date() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../reports/drift.md");
         let written = std::fs::read_to_string(path).unwrap_or_default();

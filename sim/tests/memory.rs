@@ -12,6 +12,7 @@ const MAX_ALLOCATIONS: u64 = 64;
 const MAX_BYTES: u64 = 512 * 1024;
 
 #[test]
+#[ignore = "slow"]
 fn a_run_allocates_nothing_per_event() {
     let mut longest = 0;
     for profile in Profile::all() {

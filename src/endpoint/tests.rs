@@ -118,6 +118,7 @@ proptest! {
 
     /// Only the secret contains the letter `Ж`, or `QQ`, or `99`.
     #[test]
+    #[ignore = "slow"]
     fn no_url_reveals_a_part_of_its_password(
         scheme in "((rediss?|http|unix|redis-sentinel|redis\\+(sentinel|cluster))://)?",
         secret in "(QQ|99|Ж|[@/?#&=:,;% +]|://){1,8}",
@@ -139,6 +140,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn every_kind_of_url_carries_any_login(user in ".{1,8}", password in ".{1,8}") {
         let expected = Some((user.as_str(), password.as_str()));
         let (user, password) = (encode(&user), encode(&password));
@@ -158,6 +160,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn an_added_part_changes_the_endpoint_or_is_refused(
         base in BASES,
         part in "[?#/;&,]((db|ssl|protocol|user|pass|(sentinel_)?(username|password)|[a-z]{1,4})=)?(3|true|x)",
@@ -174,6 +177,7 @@ proptest! {
 
     /// Older clients parse URLs with the redis crate, and must find the same locks.
     #[test]
+    #[ignore = "slow"]
     fn urls_mean_what_they_mean_to_the_redis_crate(
         server in " ?(redis|valkey|REDIS)://([a-z]{0,2}:([a-z@:+=,;&! é]|%2F|%z){1,6}@)?([a-zA-Z_.-]{1,5}|10\\.0\\.0\\.1|\\[0::A\\])(:[0-9]{0,4})?(/([0-9]{1,2}/?)?)?(\\?(protocol=(resp)?[23])?)?\n?",
         socket in "((redis|valkey)\\+)?unix:(//(localhost)?)?(/([a-z.@:]|%20){1,4}){1,3}\\?(db=[0-9]&)?((user=a&)?pass=([a-z@:/?+=]|%26){0,6})?",

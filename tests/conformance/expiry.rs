@@ -10,6 +10,7 @@ use leasehold_world::WorldTime;
 /// No server deletes a key before the model does. Redis 8 deletes it at the same time, the others a
 /// millisecond later.
 #[test]
+#[ignore = "needs other programs"]
 fn every_key_lives_as_long_as_in_the_model() {
     for program in programs() {
         // Active expiry runs every 2 ms.

@@ -5,42 +5,26 @@
 #![allow(clippy::wildcard_enum_match_arm, reason = "replies of Redis")]
 #![expect(clippy::print_stdout, reason = "coverage, shown by --nocapture")]
 
-/// Defines a test for each server program.
+/// Defines a test for each server program. `from_7` leaves out Redis 6.2, whose commands and errors
+/// the simulated server does not imitate.
 macro_rules! test_on_each_server {
-    ($name:ident, $test:path $(, redis_6_2: #[$attribute:meta])?) => {
+    ($name:ident, $test:path) => {
+        test_on_each_server!($name, $test, from_7, redis_6_2: Redis6_2);
+    };
+    ($name:ident, $test:path, from_7 $($older:tt)*) => {
+        test_on_each_server!(
+            $name, $test;
+            redis: Redis, redis_8_0_nightly: Redis8_0, redis_8_6: Redis8_6,
+            valkey_nightly: Valkey, valkey_9_1: Valkey9_1 $($older)*
+        );
+    };
+    ($name:ident, $test:path; $($function:ident: $program:ident),*) => {
         mod $name {
-            use leasehold_tests::Program;
-
-            #[test]
-            fn redis() {
-                $test(Program::Redis);
-            }
-
-            #[test]
-            $(#[$attribute])?
-            fn redis_6_2() {
-                $test(Program::Redis6_2);
-            }
-
-            #[test]
-            fn redis_8_0() {
-                $test(Program::Redis8_0);
-            }
-
-            #[test]
-            fn redis_8_6() {
-                $test(Program::Redis8_6);
-            }
-
-            #[test]
-            fn valkey() {
-                $test(Program::Valkey);
-            }
-
-            #[test]
-            fn valkey_9_1() {
-                $test(Program::Valkey9_1);
-            }
+            $(#[test]
+            #[ignore = "slow, and most need another server"]
+            fn $function() {
+                $test(leasehold_tests::Program::$program);
+            })*
         }
     };
 }
@@ -73,6 +57,11 @@ const SEQUENCES: u32 = 3_000;
 fn env_number(name: &str, default: u64) -> u64 {
     let text = std::env::var(name).ok();
     text.map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name}={text}: a number")))
+}
+
+/// The number of sequences to run: all on the optimized build, and a fifth on the slower one of the tests.
+fn sequence_count(all: u64) -> u32 {
+    env_number("LEASEHOLD_SEQUENCES", if cfg!(debug_assertions) { all / 5 } else { all }) as u32
 }
 
 /// Runs `count` sequences on a server and on models with the clock `I`.
@@ -129,7 +118,7 @@ fn compare(program: Program) {
         return;
     }
     let mut harness = Harness::start(program);
-    let count = env_number("LEASEHOLD_SEQUENCES", SEQUENCES.into()) as u32;
+    let count = sequence_count(SEQUENCES.into());
     let began = leasehold_tests::now();
     if let Err((why, sequence)) = run_sequences::<Micros>(&mut harness, count, None, None) {
         panic!("{} and the model differ: {why}\n{sequence:#?}", program.name());

@@ -66,7 +66,8 @@ fn with_clock<I: WorldTime>(harness: &mut Harness) -> Outcome {
 }
 
 #[test]
-fn every_mutant_of_a_node_is_noticed() {
+#[ignore = "slow"]
+fn every_mutant_of_a_node_is_noticed_nightly() {
     let mut harness = Harness::start(Program::Redis);
     let harness = &mut harness;
     let all: Vec<(&str, Outcome)> = vec![

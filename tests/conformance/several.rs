@@ -15,8 +15,8 @@ use proptest::test_runner::{Config as Proptest, RngSeed, TestCaseError, TestRunn
 use redis::{Value, cmd};
 
 use crate::connection::Connection;
-use crate::env_number;
 use crate::harness::start_server;
+use crate::{env_number, sequence_count};
 
 const KEYS: [&str; 3] = ["a", "b", "c"];
 /// By client.
@@ -242,7 +242,7 @@ fn all_or_none(program: Program) {
     let server = RefCell::new(start_server(program));
     done(server.borrow().clock().set(Clock::START_US));
     let config = Proptest {
-        cases: env_number("LEASEHOLD_SEQUENCES", SEQUENCES) as u32,
+        cases: sequence_count(SEQUENCES),
         rng_seed: RngSeed::Fixed(env_number("LEASEHOLD_SEED", 0)),
         failure_persistence: None,
         ..Proptest::default()

@@ -22,8 +22,8 @@ use proptest::test_runner::{Config, RngSeed, TestCaseError, TestRunner};
 use redis::cmd;
 
 use crate::connection::Connection;
-use crate::env_number;
 use crate::harness::debug_settings;
+use crate::{env_number, sequence_count};
 
 const SEQUENCES: u64 = 1_000;
 
@@ -524,7 +524,7 @@ fn for_scripts() -> Capabilities {
 
 fn runner(sequences: u64) -> TestRunner {
     TestRunner::new(Config {
-        cases: env_number("LEASEHOLD_SEQUENCES", sequences) as u32,
+        cases: sequence_count(sequences),
         rng_seed: RngSeed::Fixed(env_number("LEASEHOLD_SEED", 0)),
         failure_persistence: None,
         ..Config::default()
@@ -547,8 +547,4 @@ fn compare(program: Program) {
     result.unwrap_or_else(|error| panic!("{}: {error}", program.name()));
 }
 
-test_on_each_server!(
-    the_simulated_server_agrees_with,
-    super::compare,
-    redis_6_2: #[ignore = "the simulated server has the commands and errors of Redis 7 and later"]
-);
+test_on_each_server!(the_simulated_server_agrees_with, super::compare, from_7);

@@ -13,6 +13,7 @@ const SECOND_US: i64 = 1_000_000;
 const GUARDED_US: i64 = 30 * SECOND_US;
 
 #[test]
+#[ignore = "needs other programs"]
 fn no_server_counts_sooner_than_its_model() {
     for program in programs() {
         let mut server = Server::start_with_clock(program, &[]);

@@ -29,6 +29,7 @@ fn pttl(server: &Server) -> i64 {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn a_frozen_clock_shows_exactly_the_time_that_was_set() {
     for server in servers() {
         assert_eq!(time_us(&server), Clock::START_US);
@@ -44,6 +45,7 @@ fn a_frozen_clock_shows_exactly_the_time_that_was_set() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn keys_expire_on_the_wall_clock_so_jumps_shorten_or_prolong_their_life() {
     for server in servers() {
         assert!(set(&server, "10000"));
@@ -56,6 +58,7 @@ fn keys_expire_on_the_wall_clock_so_jumps_shorten_or_prolong_their_life() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn a_clock_keeps_its_time_when_the_server_restarts() {
     for mut server in servers() {
         done(server.clock().step(5));
@@ -67,6 +70,7 @@ fn a_clock_keeps_its_time_when_the_server_restarts() {
 /// Measures the life of keys, on this process's clock, while the server's clock runs 50 % too fast,
 /// normally, and 50 % too slow.
 #[test]
+#[ignore = "needs other programs"]
 fn a_drifting_clock_shortens_or_prolongs_the_life_of_keys() {
     for server in servers() {
         let mut shown_us = Vec::new();

@@ -163,6 +163,7 @@ impl WithSentinels {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn locks_go_on_after_a_failover_by_sentinels() {
     let mut servers = WithSentinels::start(DETECTION_MS);
     measure("Sentinel", &servers.url, || servers.primary.kill()).await;
@@ -200,6 +201,7 @@ fn id(server: &Server) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn locks_go_on_after_a_failover_in_a_cluster() {
     let mut servers = start_cluster(6);
     for shard in 0..3 {
@@ -254,6 +256,7 @@ impl SlotMove<'_> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn locks_are_held_while_their_slots_move_to_other_shards() {
     let ttl = ms(2_000);
     let servers = start_cluster(3);

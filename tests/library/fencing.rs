@@ -26,6 +26,7 @@ async fn acquire_often(servers: Vec<String>) {
 
 /// Other clients want the lock all the time, so counters are ahead of the tokens that are stored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs other programs"]
 async fn tokens_grow_across_clients_server_programs_and_lost_data() {
     for program in programs() {
         for count in [1, 3] {

@@ -36,6 +36,7 @@ fn hand_over_between(server: &Server, keys: &[&str], labels: [Option<&str>; 2]) 
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn a_ticket_is_adopted_once_on_every_server() {
     for program in programs() {
         let server = Server::start_program(program);

@@ -83,6 +83,7 @@ async fn connect(nodes: &[Server], ttl: Duration) -> Client {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs other programs"]
 async fn the_libraries_exclude_each_other() {
     for count in [1, 3] {
         let nodes = servers(count);
@@ -111,6 +112,7 @@ async fn the_libraries_exclude_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs other programs"]
 async fn neither_changes_the_lock_of_the_other() {
     let nodes = servers(3);
     let Some(mut redsync) = Redsync::start(&nodes) else { return };
@@ -136,6 +138,7 @@ async fn neither_changes_the_lock_of_the_other() {
 /// Both clients increment a counter by reading and then writing it. Without mutual exclusion,
 /// updates would be lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs other programs"]
 async fn no_update_is_lost_under_contention() {
     const TIMES: u32 = 100;
     let (nodes, database) = (servers(3), Server::start());

@@ -9,6 +9,7 @@ mod fencing;
 mod hand_over;
 mod hazards;
 mod interop;
+mod other_versions;
 mod permissions;
 mod planned_failover;
 mod prefix;

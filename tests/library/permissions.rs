@@ -42,6 +42,7 @@ async fn lock(server: &Server, keys: usize) {
 }
 
 #[tokio::test]
+#[ignore = "needs other programs"]
 async fn locks_need_no_dangerous_commands() {
     for program in programs() {
         lock(&start(program, "+@all -@dangerous"), 2).await;
@@ -49,6 +50,7 @@ async fn locks_need_no_dangerous_commands() {
 }
 
 #[tokio::test]
+#[ignore = "needs other programs"]
 async fn locks_need_few_commands() {
     for program in programs() {
         let commands = match delete_command(program) {
@@ -60,6 +62,7 @@ async fn locks_need_few_commands() {
 }
 
 #[tokio::test]
+#[ignore = "needs other programs"]
 async fn locks_need_scripts_only_on_older_servers() {
     for program in programs() {
         let server = start(program, "+@all -@scripting");
@@ -73,6 +76,7 @@ async fn locks_need_scripts_only_on_older_servers() {
 }
 
 #[tokio::test]
+#[ignore = "needs other programs"]
 async fn the_error_names_the_missing_command() {
     for program in programs() {
         let Some(delete) = delete_command(program) else { continue };
@@ -84,6 +88,7 @@ async fn the_error_names_the_missing_command() {
 }
 
 #[tokio::test]
+#[ignore = "needs other programs"]
 async fn probes_leave_no_denials_for_a_user_with_the_internal_keys() {
     for program in programs() {
         let server = start(program, "+@all -@dangerous +info +client");

@@ -125,11 +125,13 @@ async fn measure(replicas: u8) -> Results {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn replicated_leases_survive() {
     assert_eq!(measure(0).await.replicated_lost, 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn with_all_replicas_no_lock_has_two_holders() {
     let results = measure(1).await;
     assert_eq!((results.overlaps, results.repeated_tokens), (0, 0));

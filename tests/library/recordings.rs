@@ -130,6 +130,7 @@ async fn record_under_faults(folder: &Path, repair: bool) -> Vec<Recording> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn recordings_under_faults_conform() {
     for repair in [false, true] {
         let folder = tempfile::tempdir().unwrap();
@@ -366,6 +367,7 @@ fn damage(text: &str, (at, byte, kind): (usize, u8, u8)) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn damaged_recordings_cause_no_panic() {
     let recorded = short_recording().await.write().unwrap();
     let read = Recording::read(&recorded).unwrap();

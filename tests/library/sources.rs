@@ -41,6 +41,7 @@ const FORMULAS: [&str; 6] =
     ["/2+1", ".div_ceil(2)", ">>1)+1", "ttl-drift", "-config.drift", "-self.drift"];
 
 #[test]
+#[ignore = "slow"]
 fn quorums_and_validity_are_only_computed_in_the_protocol() {
     // The checked properties must be independent of the code that they check. The simulator chooses
     // clock rates at the limit that the drift allowance covers. A plan is shrunk by halves.
@@ -72,6 +73,7 @@ fn the_library_uses_no_mutants() {
 
 /// A file without a `mod` declaration is not compiled, and its tests silently do not run.
 #[test]
+#[ignore = "slow"]
 fn every_file_is_declared_as_a_module() {
     let all: Vec<_> = FOLDERS.into_iter().flat_map(sources).collect();
     for (name, _) in &all {

@@ -27,6 +27,7 @@ async fn a_lock_works_over_tls() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_lock_works_with_a_client_certificate_if_the_server_requires_one() {
     let tls_server = TlsServer::start(true);
     let (certificate, key) = sign_certificate(&tls_server.authority);
@@ -42,6 +43,7 @@ async fn a_lock_works_with_a_client_certificate_if_the_server_requires_one() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_server_certificate_of_an_unknown_authority_is_rejected() {
     let (tls_server, other) = (TlsServer::start(false), TlsServer::start(false));
     let config = other.client_config().with_no_client_auth();
@@ -51,6 +53,7 @@ async fn a_server_certificate_of_an_unknown_authority_is_rejected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_program_trusts_the_authorities_that_the_system_trusts() {
     let tls_server = TlsServer::start(false);
     let leasehold = |arguments: &[&str]| {

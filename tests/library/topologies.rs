@@ -22,16 +22,19 @@ const SAFE_TTL: Duration = ms(3_000);
 const UNSAFE_TTL: Duration = ms(30_000);
 
 #[test]
+#[ignore = "slow"]
 fn crashes_are_as_safe_as_reported() {
     confirm("crash");
 }
 
 #[test]
+#[ignore = "slow"]
 fn failovers_are_as_safe_as_reported() {
     confirm("failover");
 }
 
 #[test]
+#[ignore = "slow"]
 fn clock_steps_are_as_safe_as_reported() {
     confirm("clock step");
 }

@@ -370,11 +370,13 @@ async fn contend_under_faults(repair: bool, seed: u64) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn under_faults_the_lock_excludes_and_leaves_no_keys() {
     contend_under_faults(false, 1).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn under_faults_the_lock_with_repair_excludes_and_leaves_no_keys() {
+#[ignore = "slow"]
+async fn under_faults_the_lock_with_repair_excludes_and_leaves_no_keys_nightly() {
     contend_under_faults(true, 2).await;
 }

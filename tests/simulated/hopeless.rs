@@ -135,6 +135,7 @@ async fn an_acquisition_outlasts_a_failover() {
 /// A server that loads its data will be ready again. Waiting for it makes as much sense as for one that
 /// is down.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn an_acquisition_outlasts_a_long_start_of_the_servers() {
     for state in [State::Loading, State::Busy] {
         let nodes = Nodes::start(1);

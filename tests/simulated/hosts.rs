@@ -69,6 +69,7 @@ async fn a_command_whose_reply_is_lost_has_run() {
 /// Paused time stands still while a task is busy, so the test would never end.
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "busy loop")]
+#[ignore = "slow"]
 async fn a_busy_loop_ends_with_a_message() {
     let client = Client::connect(&Nodes::start(1)).await.unwrap();
     let guard = client.acquire("k").await.unwrap();

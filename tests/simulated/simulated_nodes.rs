@@ -10,7 +10,8 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::{ms, take};
 
 #[tokio::test(start_paused = true)]
-async fn a_lock_is_held_for_a_day_and_released() {
+#[ignore = "slow"]
+async fn a_lock_is_held_for_a_day_and_released_nightly() {
     let nodes = Nodes::start(3);
     let client = Client::connect(&nodes).await.unwrap();
     let guard = client.acquire("k").await.unwrap();
@@ -77,6 +78,7 @@ async fn messages_on_a_connection_never_overtake_each_other() {
 
 /// Each client is closest to another node, so at first each gets one vote.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn split_votes_are_resolved() {
     let nodes = Nodes::start(3);
     nodes.set_delay(|Message { host, node, .. }| {
@@ -145,7 +147,8 @@ async fn silent_connections_do_not_end_short_leases() {
 
 /// While one of three nodes does not answer, work goes on: only the first release waits for it.
 #[tokio::test(start_paused = true)]
-async fn a_silent_node_does_not_slow_down_every_lock() {
+#[ignore = "slow"]
+async fn a_silent_node_does_not_slow_down_every_lock_nightly() {
     let nodes = Nodes::start(3);
     nodes.set_delay(|_| Duration::from_millis(1));
     let client = Client::connect(&nodes).await.unwrap();

@@ -294,7 +294,8 @@ async fn shares(tasks: [usize; 2], hold: Duration, wake_up: bool, limit: Duratio
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_two_clients_none_gets_a_lock_much_more_often_than_the_other() {
+#[ignore = "slow"]
+async fn of_two_clients_none_gets_a_lock_much_more_often_than_the_other_nightly() {
     for tasks in [[20, 1], [1, 1], [20, 20]] {
         for (hold, wake_up) in [(10, false), (10, true), (1_000, false)] {
             let shares = shares(tasks, ms(hold), wake_up, MINUTE).await;
@@ -306,13 +307,15 @@ async fn of_two_clients_none_gets_a_lock_much_more_often_than_the_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leaving_the_lock_to_others_costs_a_client_a_twentieth_of_the_time() {
+#[ignore = "slow"]
+async fn leaving_the_lock_to_others_costs_a_client_a_twentieth_of_the_time_nightly() {
     let [alone, _] = shares([20, 0], ms(5), false, MINUTE).await;
     let without_pauses = 60_000 / 6;
     assert!(alone > without_pauses * 9 / 10, "{alone}");
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn leaving_the_lock_to_others_causes_no_timeout() {
     let nodes = Nodes::start(3);
     let client = Client::builder().nodes(&nodes).connect().await.unwrap();
@@ -326,6 +329,7 @@ async fn leaving_the_lock_to_others_causes_no_timeout() {
 
 /// The requests spend most of their time in the queue of their own client.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn clients_with_time_limits_leave_the_lock_to_others_too() {
     let [many, one] = shares([20, 1], ms(10), false, ms(400)).await;
     assert!(one * 10 >= many * 4, "{many}, {one}");

@@ -160,7 +160,7 @@ pub fn program_path(program: Program) -> Option<&'static Path> {
 /// If it runs as one of them.
 pub fn needs_external(what: &str) {
     let is_quick = std::env::var_os("LEASEHOLD_QUICK_TESTS").is_some();
-    assert!(!is_quick, "this test needs {what}; list it under [external] in tests/groups.txt");
+    assert!(!is_quick, "this test needs {what}; mark it with #[ignore]");
 }
 
 /// Reports that the running test leaves something out. `./test.sh` repeats these lines at its end.

@@ -224,7 +224,8 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_described_and_drawn() {
+    #[ignore = "slow"]
+    fn a_path_is_described_and_drawn_nightly() {
         let case = ScopeName::Quick.cases(Overrides::default()).remove(0);
         let scope = Scope::new(case.settings).unwrap();
         let model = ExplorerModel::<3, 1>(WorldModel::new(scope, Reduction::Time));

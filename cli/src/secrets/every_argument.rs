@@ -87,6 +87,7 @@ fn assert_hidden(line: &str, url: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_argument_of_any_command_shows_a_password() {
     // This port closes every connection at once.
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -164,6 +164,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_secret_at_the_end_of_a_long_line_is_hidden() {
         for part in ["token=", "?token=1&", "a://b:c@", "token='", "a_key=", "auth={", " "] {
             let line = part.repeat(150_000 / part.len()) + " and password=Horse-7-Battery";

@@ -21,6 +21,7 @@ fn usual_json(others: &[&str]) -> (i32, Value) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_error_names_the_invalid_argument() {
     for (arguments, expected) in [
         (["--renew-every", "10s"].as_slice(), ["--renew-every", "a third of the TTL"]),
@@ -51,6 +52,7 @@ fn the_error_names_the_invalid_argument() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_losses_half_the_ttl_is_recommended() {
     let (code, advice) = usual_json(&[]);
     assert_eq!(code, 0);
@@ -73,7 +75,8 @@ fn with_pauses_longer_than_every_ttl_nothing_is_recommended() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_output() {
+#[ignore = "slow"]
+fn the_same_seed_gives_the_same_output_nightly() {
     let lossy = ["--pause", "9s", "--pauses-per-hour", "60", "--seed", "7"];
     let ended = usual(&lossy);
     assert_eq!(ended, usual(&lossy));

@@ -42,6 +42,7 @@ fn without_time(json: &str) -> String {
 const DETACHED: [&str; 3] = ["sim", "--lifecycle", "detached"];
 
 #[test]
+#[ignore = "slow"]
 fn the_lifecycle_joined_violates_nothing_and_the_tables_fit() {
     let folder = tempfile::tempdir().unwrap();
     let (code, text) = run(folder.path(), &["sim", "--verbose"]);
@@ -62,6 +63,7 @@ fn the_lifecycle_joined_violates_nothing_and_the_tables_fit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn failing_seeds_of_other_lifecycles_are_saved_only_with_the_option_save() {
     let folder = tempfile::tempdir().unwrap();
     let (code, text) = run(folder.path(), &DETACHED);
@@ -100,6 +102,7 @@ fn failing_seeds_of_other_lifecycles_are_saved_only_with_the_option_save() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replay_ends_with_the_violation_of_the_given_property() {
     let folder = tempfile::tempdir().unwrap();
     let replay = |property: &str| {
@@ -168,6 +171,7 @@ fn merged_results_are_those_of_a_single_campaign() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_campaign_ends_after_the_given_time() {
     let folder = tempfile::tempdir().unwrap();
     let arguments = ["sim", "--for", "1200ms", "--seeds", "500..18446744073709551615", "--json"];
@@ -181,6 +185,7 @@ fn a_campaign_ends_after_the_given_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_interrupted_campaign_prints_its_results_so_far() {
     let folder = tempfile::tempdir().unwrap();
     let campaigns = [
@@ -228,6 +233,7 @@ fn an_unwritable_folder_is_reported_before_the_campaign() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_pass_has_at_most_ten_lines_besides_its_warnings_and_ends_with_its_verdict() {
     let folder = tempfile::tempdir().unwrap();
     let lock = "library = 'redis-py'\nttl = '8s'\nrenew_every = '2s'\n[lifecycle]\nstop = ['cancel', 'join', 'release']\nwork_ends = 'at_expiry'";

@@ -76,6 +76,7 @@ fn json_contains_the_same_causes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_diagram_shows_the_root_cause_and_marks_the_steps_that_prove_it() {
     let folder = tempfile::tempdir().unwrap();
     let mut diagrams_with_cause = 0;
@@ -97,6 +98,7 @@ fn a_diagram_shows_the_root_cause_and_marks_the_steps_that_prove_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_campaign_lists_the_first_seed_of_each_cause() {
     let detached = ["--lifecycle", "detached"];
     let sim = [&["sim", "--seeds", "0..300"], &detached[..]].concat();

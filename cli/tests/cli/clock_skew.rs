@@ -26,7 +26,8 @@ fn assert_verdict(lock: &str, clocks: &str, fails: bool) -> Folder {
 }
 
 #[test]
-fn every_library_survives_a_drift_within_its_margin_and_no_large_jump() {
+#[ignore = "slow"]
+fn every_library_survives_a_drift_within_its_margin_and_no_large_jump_nightly() {
     for library in Library::ALL {
         let lock = safe(library) + "nodes = 1\n";
         // Some libraries have no margin, so their users must keep one.
@@ -39,6 +40,7 @@ fn every_library_survives_a_drift_within_its_margin_and_no_large_jump() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_margin_covers_a_jump_up_to_its_own_size() {
     let lock = safe(Library::RedisPy);
     let folder = assert_verdict(&lock, "jump = '3s', margin = '3s'", false);
@@ -48,6 +50,7 @@ fn a_margin_covers_a_jump_up_to_its_own_size() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn max_hold_covers_a_jump_only_up_to_what_it_leaves_of_the_ttl() {
     let lock = safe(Library::Leasehold) + "nodes = 1\noptions.max_hold = '5s'\n";
     assert_verdict(&lock, "jump = '7s'", true);
@@ -63,6 +66,7 @@ fn max_hold_covers_a_jump_only_up_to_what_it_leaves_of_the_ttl() {
 const USING: &str = "library = 'rslock'\nnodes = 1\nttl = '8s'\noptions.tries = 1\n";
 
 #[test]
+#[ignore = "slow"]
 fn work_that_is_suspended_for_a_renewal_survives_a_small_skew() {
     assert_verdict(USING, "jump = '300ms'", false);
     assert_verdict(USING, "drift = '2%'", false);
@@ -75,6 +79,7 @@ fn work_that_is_suspended_for_a_renewal_survives_a_small_skew() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_margin_that_nobody_can_keep_does_not_count() {
     let folder = assert_verdict(USING, "jump = '7s', margin = '4s'", true);
     folder.write("lock.toml", format!("{USING}clocks = {{ jump = '3s', margin = '3s' }}"));
@@ -89,6 +94,7 @@ fn a_margin_that_nobody_can_keep_does_not_count() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_advised_margin_is_accepted_and_passes() {
     for (jump, advice) in [
         ("3s", "margin = \"3s\" in [clocks]"),
@@ -111,6 +117,7 @@ fn the_advised_margin_is_accepted_and_passes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sim_passes_a_jump_beyond_the_margin_only_if_both_of_its_failures_are_allowed() {
     let lock = safe(Library::Leasehold) + "nodes = 1\nclocks.jump = '1s'\n";
     let folder = Folder::with("unused", "");
@@ -135,7 +142,8 @@ fn one_jump_among_an_even_number_of_servers_gives_no_second_holder() {
 
 #[cfg(all(feature = "servers", target_os = "linux"))]
 #[test]
-fn real_servers_repeat_a_jump_of_the_given_size() {
+#[ignore = "slow"]
+fn real_servers_repeat_a_jump_of_the_given_size_nightly() {
     let folder = assert_verdict(&safe(Library::Leasehold), "jump = '7123ms'", true);
     for name in ["lock-two_holders", "lock-sim-two_holders"] {
         folder.expect(

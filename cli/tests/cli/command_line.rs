@@ -72,6 +72,7 @@ fn numbers_out_of_range_are_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_error_names_a_file_that_cannot_be_read() {
     refused(&["replay", "/nowhere/x.trace"], 4, &["/nowhere/x.trace", "No such file"]);
     refused(&["replay", "/"], 4, &["cannot read /"]);
@@ -179,7 +180,8 @@ fn every_replay_of_a_counterexample_draws_the_same_diagram() {
 const ONE_CLIENT: [&str; 5] = ["check", "--lifecycle", "joined", "--clients", "1"];
 
 #[test]
-fn a_verdict_that_differs_from_the_expected_one_is_reported() {
+#[ignore = "slow"]
+fn a_verdict_that_differs_from_the_expected_one_is_reported_nightly() {
     let folder = tempfile::tempdir().unwrap();
     let built_in = fs::read_to_string(root().join("cli/expected.json")).unwrap();
     let check = |text: &str| {
@@ -212,7 +214,8 @@ fn check_settings(folder: &Path, settings: &str) -> leasehold_tests::command::En
 }
 
 #[test]
-fn the_scope_in_a_file_is_searched() {
+#[ignore = "slow"]
+fn the_scope_in_a_file_is_searched_nightly() {
     let folder = tempfile::tempdir().unwrap();
     let documentation = fs::read_to_string(root().join("docs/internals/checker.md")).unwrap();
     let (_, example) = documentation.split_once("```json\n").unwrap();
@@ -247,7 +250,8 @@ fn the_error_names_the_invalid_setting_in_a_file() {
 }
 
 #[test]
-fn a_mutant_is_reported_with_the_case_and_the_violated_property() {
+#[ignore = "slow"]
+fn a_mutant_is_reported_with_the_case_and_the_violated_property_nightly() {
     let folder = tempfile::tempdir().unwrap();
     let arguments = [&ONE_CLIENT[..], &["--mutant", "no-kill-after-reset"]].concat();
     let ended = leasehold(folder.path(), &arguments);
@@ -261,6 +265,7 @@ fn a_mutant_is_reported_with_the_case_and_the_violated_property() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stopped_search_is_marked_as_truncated() {
     let folder = tempfile::tempdir().unwrap();
     let two = ["check", "--scope", "combined", "--timeout", "1s"];
@@ -274,6 +279,7 @@ fn a_stopped_search_is_marked_as_truncated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stopped_search_does_not_call_the_bug_fixed() {
     let folder = tempfile::tempdir().unwrap();
     let ended = leasehold(folder.path(), &["check", "--timeout", "1ms"]);
@@ -284,6 +290,7 @@ fn a_stopped_search_does_not_call_the_bug_fixed() {
 
 /// The partial report has another name, so that it does not replace a complete one.
 #[test]
+#[ignore = "slow"]
 fn the_partial_results_of_a_stopped_search_are_written() {
     let folder = tempfile::tempdir().unwrap();
     let ended = leasehold(folder.path(), &["check", "--timeout", "1s", "--write"]);

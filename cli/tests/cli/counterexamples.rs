@@ -66,6 +66,7 @@ fn every_mutant_has_a_counterexample_and_a_table_row() {
 
 /// Simulates the seeds again and compares the results with the table.
 #[test]
+#[ignore = "slow"]
 fn every_mutant_is_killed_by_the_seed_in_the_table() {
     let table = fs::read_to_string(reports().join("mutants.md")).unwrap();
     let head = "| mutant | profile | transport | seeds | violated property |\n";
@@ -85,6 +86,7 @@ fn every_mutant_is_killed_by_the_seed_in_the_table() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_diagram_is_up_to_date() {
     let directory = tempfile::tempdir().unwrap();
     for folder in ["counterexamples", "mutants"] {

@@ -224,6 +224,7 @@ fn every_limit_of_the_verdict_is_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_way_to_save_a_log_gives_the_same_result() {
     // Longer than the buffers.
     let log: String = (0..400).map(|number| race("🔒", number * 1_000)).collect();
@@ -250,6 +251,7 @@ fn a_line_that_is_too_long_is_skipped_and_counted() {
 
 #[test]
 #[cfg(unix)]
+#[ignore = "slow"]
 fn a_pipe_gets_its_verdict_after_ctrl_c() {
     let folder = tempfile::tempdir().unwrap();
     let mut child =

@@ -92,6 +92,7 @@ fn a_file_that_is_named_twice_counts_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pipe_is_put_in_order_after_more_than_its_memory_holds() {
     let ended = piped((races(10..2_000) + &races(0..10)).as_bytes());
     let json: Value = serde_json::from_str(&ended.stdout).unwrap();

@@ -173,6 +173,7 @@ fn assert_ends(arguments: &[&str], code: i32, text: &str) {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn a_late_renewal_is_found_and_saved_without_secrets_on_every_server() {
     for server in programs().map(Server::start_program) {
         run(
@@ -271,6 +272,7 @@ fn a_server_that_stays_away_truncates_the_capture() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stall_is_told_from_a_quiet_time() {
     let server = Server::start();
     let capture = Capture::of(&server);
@@ -314,6 +316,7 @@ fn a_server_without_headroom_is_left_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_held_lock_survives_ctrl_z_but_not_sigstop() {
     for stop in [Signal::TSTP, Signal::STOP] {
         let server = Server::start_with(&SMALL);
@@ -369,6 +372,7 @@ fn stuck_relay(server: &Server, folder: &Path) -> (String, Arc<AtomicBool>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_held_lock_survives_a_monitor_that_falls_behind() {
     let server = Server::start_with(&SMALL);
     hold(&server, "held");
@@ -424,6 +428,7 @@ fn two_shards() -> [(Server, u16); 2] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_shard_of_a_cluster_is_captured() {
     let [(first, port), (second, _)] = two_shards();
     let capture =

@@ -31,6 +31,7 @@ const MEASURE: &str = r"<script>onload = () => {
 }</script>";
 
 #[test]
+#[ignore = "needs other programs"]
 fn the_page_shows_one_or_thousands_of_leases_on_wide_and_narrow_screens() {
     let Some(browser) = Browser::find() else { return };
     let tail = "x".repeat(200);

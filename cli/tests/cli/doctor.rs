@@ -83,6 +83,7 @@ fn healthy_servers_are_suitable() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn servers_without_persistence_need_the_restart_guard() {
     let servers = servers(3);
     let (code, guarded) = diagnose(&urls(&servers), &[]);
@@ -103,6 +104,7 @@ fn servers_without_persistence_need_the_restart_guard() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn servers_that_have_just_started_are_reported_with_the_wait() {
     let servers = servers(3);
     let (code, report) = diagnose(&urls(&servers), &[]);
@@ -176,6 +178,7 @@ fn a_replica_is_not_suitable_and_its_primary_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_should_wait_for_the_replicas_of_a_primary() {
     let primary = Server::start();
     let _replica = Replica::start(&primary).unwrap();
@@ -233,6 +236,7 @@ fn start_with_time_of(like: &Server, settings: &[&str]) -> (Server, String) {
 const LONG_TTL: [&str; 5] = ["--ttl", "10m", "--max-ttl", "10m", "--restart-guard"];
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_whose_clock_is_ahead_is_named() {
     let (primary, port) =
         Server::start_on_free_port("--port", &["--repl-diskless-sync-delay", "0"]);
@@ -260,6 +264,7 @@ fn a_replica_whose_clock_is_ahead_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn another_server_at_the_address_of_a_replica_is_not_taken_for_it() {
     let (primary, port) = Server::start_on_free_port("--port", &[]);
     let (_other, other_port) = Server::start_on_free_port("--port", &[]);
@@ -274,6 +279,7 @@ fn another_server_at_the_address_of_a_replica_is_not_taken_for_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shard_whose_clock_is_ahead_is_named() {
     let cluster = ["--cluster-enabled", "yes"];
     let (first, port) = Server::start_on_free_port("--port", &cluster);
@@ -291,6 +297,7 @@ fn a_shard_whose_clock_is_ahead_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_power_loss_is_not_safe_if_fsync_is_suspended() {
     let servers = servers(3);
     servers.iter().for_each(persist_all);
@@ -368,6 +375,7 @@ fn grant(server: &Server, rules: &str, options: &[&str]) -> (i32, Vec<String>, V
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn newer_servers_need_no_permission_for_scripts() {
     for (program, delete) in [(Program::Redis8_6, "delex"), (Program::Valkey9_1, "delifeq")] {
         if !is_installed(program) {
@@ -384,6 +392,7 @@ fn newer_servers_need_no_permission_for_scripts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn missing_permissions_are_found() {
     let server = Server::start();
     persist_all(&server);

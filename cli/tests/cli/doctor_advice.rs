@@ -65,6 +65,7 @@ fn start_on_port(settings: &[&str]) -> (Server, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_server_that_loads_its_data_needs_time() {
     let slowly = ["--loading-process-events-interval-bytes", "1024", "--key-load-delay", "300"];
     let server = Server::start_with(&[&slowly[..], &["--enable-debug-command", "yes"]].concat());
@@ -145,6 +146,7 @@ fn instead_of_a_replica_its_primary_can_be_used() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_needs_another_url() {
     let (server, address) = start_on_port(&["--cluster-enabled", "yes"]);
     server.query::<()>(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);

@@ -35,6 +35,7 @@ fn keys(server: &Server) -> u32 {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn the_lock_leaves_no_key_and_changes_no_counter() {
     for program in programs() {
         let server = Server::start_program(program);
@@ -49,6 +50,7 @@ fn the_lock_leaves_no_key_and_changes_no_counter() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_step_of_the_lock_can_fail() {
     for (step, old, new) in [
         ("acquire", "PX", "UNKNOWN"),
@@ -91,6 +93,7 @@ fn the_database_of_the_url_is_used() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicas_must_confirm_a_lock() {
     let primary = Server::start();
     let replica = done(Replica::start(&primary));
@@ -108,6 +111,7 @@ fn replicas_must_confirm_a_lock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_node_timeout_decides_about_slow_writes() {
     let server = Server::start();
     let relay = Relay::start(&server, |words| {
@@ -120,6 +124,7 @@ fn the_node_timeout_decides_about_slow_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sentinel_that_names_a_former_primary_is_passed_over() {
     let [(_primary, port), (former, former_port)] =
         [(); 2].map(|()| Server::start_on_free_port("--port", &[]));
@@ -135,6 +140,7 @@ fn a_sentinel_that_names_a_former_primary_is_passed_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_announced_address_is_named_and_can_be_mapped() {
     let shards = ["0 99", "100 16383"].map(|slots| {
         let (server, port) = Server::start_on_free_port("--port", &["--cluster-enabled", "yes"]);
@@ -167,6 +173,7 @@ fn an_announced_address_is_named_and_can_be_mapped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tls_files_are_used() {
     let server = TlsServer::start(true);
     let directory = tempfile::tempdir().unwrap();
@@ -188,6 +195,7 @@ fn tls_files_are_used() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_shard_is_judged() {
     let settings = ["--cluster-enabled", "yes", "--repl-diskless-sync-delay", "0"];
     let [(first, port), (second, second_port), (replica, _)] =
@@ -255,6 +263,7 @@ fn without_time_a_failover_is_a_risk() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn five_primaries_with_replicas_are_not_called_independent_servers() {
     let servers = servers(5);
     let all = urls(&servers).join(" --node ");

@@ -141,6 +141,7 @@ fn any_spelling_is_explained_and_a_mistake_gets_suggestions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_agree_on_issue_158() {
     let folder = tempfile::tempdir().unwrap();
     let lock = "library = 'go-redsync'\nnodes = 1\nttl = '8s'\noptions.tries = 1\n\
@@ -259,6 +260,7 @@ fn explained(text: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_symptom_is_recognized_in_everyday_words() {
     let wordings = [
         "Cron job executed multiple times|customers were double-charged|task fires on every pod|\
@@ -298,6 +300,7 @@ fn causes(text: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_server_error_in_an_article_leads_to_that_article() {
     // Any other word in capitals counts as an error, so that a new one cannot be overlooked.
     let no_errors = "ACL AND ARGV BLPOP CLIENT DEL DOCTOR EVAL EVALSHA EXPIRE FLUSH FLUSHALL FLUSHDB \
@@ -318,6 +321,7 @@ fn every_server_error_in_an_article_leads_to_that_article() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_server_error_is_explained_with_or_without_its_code() {
     for (reply, expected) in [
         ("NOSCRIPT No matching script. Please use EVAL.", "needs_script_cache"),
@@ -578,6 +582,7 @@ fn section(entry: &Entry) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_generated_page_of_failures_is_up_to_date() {
     let (yours, ours): (Vec<Entry>, Vec<Entry>) =
         entries("").into_iter().partition(|entry| entry.code.is_some());

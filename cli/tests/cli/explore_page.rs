@@ -103,6 +103,7 @@ fn the_first_steps_are_served() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn the_diagram_is_on_the_first_screen() {
     let Some(browser) = Browser::find() else { return };
     let (_explorer, address, printed) = start();

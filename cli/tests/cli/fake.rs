@@ -65,6 +65,7 @@ fn count(report: &Value, what: &str) -> usize {
 
 /// <https://github.com/go-redsync/redsync/issues/158>
 #[test]
+#[ignore = "needs other programs"]
 fn go_redsync_reports_a_taken_lock_after_its_own_release() {
     let folder = tempfile::tempdir().unwrap();
     let fault = format!("delay 10ms EVALSHA with={GO_REDSYNC_RENEWAL}");
@@ -84,6 +85,7 @@ fn go_redsync_reports_a_taken_lock_after_its_own_release() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn competing_clients_of_other_libraries_exclude_each_other() {
     for library in [Library::GoRedsync, Library::NodeRedlock] {
         lengthening(1_000, |run_ms| {
@@ -104,6 +106,7 @@ fn competing_clients_of_other_libraries_exclude_each_other() {
 
 /// The example in the documentation.
 #[test]
+#[ignore = "needs other programs"]
 fn redis_py_works() {
     let Some(python) = available(library_paths(Vec::new()).redis_py_program("steps.py")) else {
         return;

@@ -45,6 +45,7 @@ fn exists(process: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_exit_code_is_the_verdict() {
     let seeds = "--seeds=0..2";
     let expires = "acquire 10; sleep 0.05; release";
@@ -139,6 +140,7 @@ fn the_late_watchdog_of_a_reentrant_lock_is_a_note() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_endless_hold_is_a_warning_if_other_leases_are_released() {
     // The last TTL is the one that counts, and must outlast the run.
     let endless = r#"acquire; for _ in {1..8}; do sleep 0.4; ask EVAL "$RENEW" 1 k a 1000; done"#;
@@ -159,6 +161,7 @@ fn a_lock_on_a_sorted_set_does_not_pass_if_its_holders_are_not_understood() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn refused_commands_are_named_and_fail_if_they_concern_a_lock() {
     for (script, code, says) in [
         ("acquire; ask DUMP k; release", 1, "lack DUMP, needed by the lock k"),
@@ -184,6 +187,7 @@ fn refused_commands_are_named_and_fail_if_they_concern_a_lock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_manual_lists_exactly_the_commands_that_exist() {
     let page = include_str!("../../../docs/internals/fake.md");
     let section = page.split("\n## Commands of Redis\n").nth(1).unwrap();
@@ -233,6 +237,7 @@ fn the_printed_command_repeats_a_failing_seed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_that_hangs_ends_the_campaign() {
     let ended = fake(&["--seeds=0..9", "--timeout=200ms", "--json"], "trap '' TERM; sleep 600");
     let report = json(&ended);
@@ -242,6 +247,7 @@ fn a_command_that_hangs_ends_the_campaign() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow"]
 fn no_process_outlives_its_run() {
     let ended = fake(&["--json"], "trap '' TERM; setsid sleep 600 &>/dev/null & echo $!");
     assert!(!exists(&ended.stderr) && ended.stdout.contains("left processes running"), "{ended:?}");
@@ -277,6 +283,7 @@ fn what_cannot_run_is_refused() {
 
 /// One late renewal among 160 leases is enough.
 #[test]
+#[ignore = "needs other programs"]
 fn the_bug_of_the_tutorial_fails_and_its_fix_passes() {
     let program = library_paths(Vec::new()).go_program("go-redsync/tutorial");
     let Some(program) = available(program) else { return };

@@ -25,6 +25,7 @@ fn assert_ends(ended: &Ended, code: i32, text: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn renamed_options_work_and_name_their_replacement() {
     let files = files();
     let shrunk = files.run("shrink 24 --lifecycle detached --out a.trace");
@@ -67,6 +68,7 @@ fn removed_options_name_their_replacement() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_hand_over_has_the_same_names() {
     let files = files();
     assert_ends(&files.run("replay adopt.trace"), 1, "*** two_holders");
@@ -84,6 +86,7 @@ fn the_hand_over_has_the_same_names() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn drift_prints_and_writes_its_report() {
     let files = files();
     let (code, printed) = files.run("drift --reports out").quiet();

@@ -23,7 +23,8 @@ fn assert_refused(files: &Files, line: &str, expected: &[&str]) {
 }
 
 #[test]
-fn encodings_line_ends_and_comments_change_nothing() {
+#[ignore = "slow"]
+fn encodings_line_ends_and_comments_change_nothing_nightly() {
     let files = Files::new();
     for (name, line) in FORMATS {
         let result = || {
@@ -47,6 +48,7 @@ fn encodings_line_ends_and_comments_change_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_invalid_encoding_is_named() {
     let files = Files::new();
     for (name, line) in FORMATS {
@@ -63,6 +65,7 @@ fn an_invalid_encoding_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn huge_and_endless_files_are_refused() {
     let files = Files::new();
     for (name, line) in FORMATS {

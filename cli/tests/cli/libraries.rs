@@ -20,6 +20,7 @@ fn other_libraries() -> Vec<Library> {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn a_missing_library_is_skipped_unless_all_are_required() {
     let mut options = options(other_libraries(), 1);
     options.paths.interop = "/nowhere".into();
@@ -34,7 +35,8 @@ fn a_missing_library_is_skipped_unless_all_are_required() {
 }
 
 #[test]
-fn this_library_is_correct_under_all_faults() {
+#[ignore = "needs other programs"]
+fn this_library_is_correct_under_all_faults_nightly() {
     let mut exercised = BTreeSet::new();
     lengthening(3_500, |trial_ms| {
         let options = options(vec![Library::Leasehold, Library::LeaseholdUnguarded], trial_ms);
@@ -61,7 +63,8 @@ fn this_library_is_correct_under_all_faults() {
 
 /// With this TTL, go-redsync gives a server 10 ms to answer, so on a busy machine most tries fail.
 #[test]
-fn other_libraries_run_the_same_trials() {
+#[ignore = "needs other programs"]
+fn other_libraries_run_the_same_trials_nightly() {
     for library in other_libraries() {
         let mut without_lease = library.trials().to_vec();
         without_lease.retain(|(_, faults)| *faults == Faults::Delays);
@@ -81,6 +84,7 @@ fn other_libraries_run_the_same_trials() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn a_program_that_starts_slowly_still_meets_the_faults() {
     lengthening(200, |trial_ms| {
         let mut options = options(vec![Library::LeaseholdUnguarded], trial_ms);

@@ -11,6 +11,7 @@ const RACY: &str = "library = 'go-redsync'\nnodes = 1\nttl = '8s'\nrenew_every =
     lifecycle = { stop = ['cancel', 'release'], work_ends = 'never' }\n";
 
 #[test]
+#[ignore = "slow"]
 fn a_failure_ends_with_a_fix_for_each_error_and_leaves_the_method_to_verbose() {
     let folder = Folder::with("lock.toml", RACY);
     for command in ["check", "sim"] {
@@ -27,6 +28,7 @@ fn a_failure_ends_with_a_fix_for_each_error_and_leaves_the_method_to_verbose() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pass_names_the_faults_that_were_not_checked() {
     let said = |faults: &str| {
         let lock = format!("library = 'leasehold'\nnodes = 1\nttl = '8s'\nfaults = [{faults}]\n");
@@ -51,6 +53,7 @@ fn a_pass_names_the_faults_that_were_not_checked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_page_and_the_picture_of_a_seed_have_the_steps_of_the_terminal() {
     let folder = Folder::with("lock.toml", RACY);
     let seed = &folder.json("sim lock.toml", 1)["findings"][0]["seed"];
@@ -66,6 +69,7 @@ fn the_page_and_the_picture_of_a_seed_have_the_steps_of_the_terminal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pictures_name_every_library() {
     for library in Library::ALL {
         let name = if library == Library::Custom { "a home-made lock" } else { library.name() };
@@ -78,6 +82,7 @@ fn pictures_name_every_library() {
 
 #[cfg(all(feature = "servers", target_os = "linux"))]
 #[test]
+#[ignore = "slow"]
 fn validate_names_the_library() {
     let folder = Folder::with("lock.toml", RACY);
     folder.run("check lock.toml --save .", 1);
@@ -100,6 +105,7 @@ fn junit(command: &str, text: &str, code: i32) -> BTreeMap<String, String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_test_that_has_failed_passes_after_its_fix() {
     let careless =
         "library = 'custom'\nttl = '8s'\nrenew_every = 'never'\nlifecycle.work_ends = 'never'";
@@ -117,6 +123,7 @@ fn a_test_that_has_failed_passes_after_its_fix() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_test_that_was_not_decided_is_skipped() {
     let tests = junit("check", &RACY.replace(", work_ends = 'never'", ""), 1);
     // The first is only assumed, and the searches for the second end early.

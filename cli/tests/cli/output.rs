@@ -12,6 +12,7 @@ fn program(files: &Files, line: &str) -> Command {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow"]
 fn a_failed_write_exits_4_but_a_closed_pipe_is_no_error() {
     let files = Files::new();
     let servers = leasehold_tests::servers(1);
@@ -45,6 +46,7 @@ fn a_failed_write_exits_4_but_a_closed_pipe_is_no_error() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn options_without_an_effect_get_a_warning() {
     let files = Files::new();
     // Some of the values are the defaults.

@@ -32,6 +32,7 @@ fn files() -> Files {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_file_of_another_kind_is_refused_and_stays() {
     let files = files();
     files.write("pom.xml", "<project/>");
@@ -50,6 +51,7 @@ fn a_file_of_another_kind_is_refused_and_stays() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_link_stays_and_its_target_keeps_its_permissions() {
     for (line, part) in WRITERS {
         let files = files();
@@ -78,6 +80,7 @@ fn a_link_within_a_folder_does_not_lead_to_another_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_named_pipe_gets_the_file_and_is_an_error_without_a_reader() {
     let files = files();
     let pipe = files.path().join("pipe");

@@ -98,6 +98,7 @@ fn the_tutorial_shows_tested_code() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_recipe_has_two_holders_without_any_of_its_parts() {
     for (part, instead, property, failure) in [
         ("tries = 1", "", "window exclusion", "deleted_by_late_cleanup"),
@@ -117,6 +118,7 @@ fn the_recipe_has_two_holders_without_any_of_its_parts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_line_after_the_verdict_names_an_assumed_end_of_the_work() {
     let folder =
         Folder::with("lock.toml", "library = 'redis-py'\nttl = '20ms'\nrenew_every = 'never'");
@@ -137,7 +139,8 @@ fn the_line_after_the_verdict_names_an_assumed_end_of_the_work() {
 }
 
 #[test]
-fn the_simulator_agrees_with_the_checker_on_every_usage() {
+#[ignore = "slow"]
+fn the_simulator_agrees_with_the_checker_on_every_usage_nightly() {
     let table = include_str!("../../../reports/library_verdicts.md");
     for usage in Usage::all() {
         let start = format!("| {} | {} |", usage.library, usage.name);
@@ -156,6 +159,7 @@ fn the_simulator_agrees_with_the_checker_on_every_usage() {
 
 /// An attempt that ends at a deadline changes the amounts of clocks, here beyond the original's skew.
 #[test]
+#[ignore = "slow"]
 fn a_shrunk_trace_keeps_its_clocks_and_its_renewer() {
     let text =
         "library = 'go-redsync'\nttl = '8s'\nrenew_every = '2s'\nlifecycle.work_ends = 'never'";
@@ -170,6 +174,7 @@ fn a_shrunk_trace_keeps_its_clocks_and_its_renewer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_was_not_tried_does_not_pass() {
     let folder = Folder::with("mutant.json", r#"{"ttl": 4, "mutant": "adopt-on-trust"}"#);
     for (line, code, words) in [
@@ -192,6 +197,7 @@ fn what_was_not_tried_does_not_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_bug_fails_and_replays_and_the_fix_passes() {
     for name in ["check", "sim"] {
         let folder = Folder::with("it's $mine.toml", bug());
@@ -210,7 +216,8 @@ fn the_file_from_init_fails_with_issue_158() {
 }
 
 #[test]
-fn init_writes_a_file_for_every_command_and_replaces_none() {
+#[ignore = "slow"]
+fn init_writes_a_file_for_every_command_and_replaces_none_nightly() {
     for library in Library::ALL {
         let code = i32::from(library != Library::Leasehold);
         let folder = Folder::with("mine.toml", "# mine");
@@ -224,6 +231,7 @@ fn init_writes_a_file_for_every_command_and_replaces_none() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn advise_counts_every_lease_that_another_library_loses() {
     let line = "advise lock.toml --pause 9s --pauses-per-hour 6 --target-loss-per-day 10";
     let advice = Folder::with("lock.toml", joined()).json(line, 0);
@@ -235,6 +243,7 @@ fn advise_counts_every_lease_that_another_library_loses() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn simulated_runs_have_the_exact_durations_and_miss_no_violation() {
     for steps in [
         "'take_mutex', 'cancel', 'join', 'release', 'drop_mutex'",
@@ -260,6 +269,7 @@ fn simulated_runs_have_the_exact_durations_and_miss_no_violation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_simulation_does_not_depend_on_threads() {
     let folder = Folder::with("lock.toml", bug());
     assert_eq!(
@@ -291,6 +301,7 @@ fn the_file_denies_and_allows_and_harmless_steps_are_hidden() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_check_that_checked_nothing_does_not_pass() {
     for (settings, reason) in [
         (r#""roles": [{}]"#, "no client acquired"),
@@ -340,6 +351,7 @@ fn json_settings_have_units_or_few_ticks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_violation_in_a_stopped_search_fails_with_its_trace() {
     let settings = r#"{"nodes": 5, "ttl": 8, "mutant": "quorum-less-one",
         "roles": [{"starts": 9}, {"starts": 9}]}"#;
@@ -383,6 +395,7 @@ fn problems(xml: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn junit_files_agree_with_the_exit_code() {
     let folder = Folder::with("<&>.toml", fix().replace(r#""join", "#, ""));
     folder.write("fix.toml", fix());
@@ -402,6 +415,7 @@ fn junit_files_agree_with_the_exit_code() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn annotations_point_to_the_line_and_artifacts_do_not_collide() {
     let folder = Folder::with("a,b/lock.toml", bug());
     folder.write("c/lock.toml", bug());
@@ -423,7 +437,8 @@ fn annotations_point_to_the_line_and_artifacts_do_not_collide() {
 }
 
 #[test]
-fn a_bare_check_begins_with_one_screen_of_answers() {
+#[ignore = "slow"]
+fn a_bare_check_begins_with_one_screen_of_answers_nightly() {
     let folder = Folder::with("unused", "");
     let mut check = command(folder.0.path(), &["check"]).spawn().unwrap();
     let lines = BufReader::new(check.stdout.take().unwrap()).lines().map(Result::unwrap);
@@ -437,6 +452,7 @@ fn a_bare_check_begins_with_one_screen_of_answers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_renewer_of_ones_own_is_not_taken_for_that_of_the_library() {
     let lock = "library = 'rslock'\nttl = '8s'\nrenew_every = '2s'\n";
     let folder = Folder::with("lock.toml", lock);
@@ -491,7 +507,8 @@ fn simulated_errors() -> (Folder, Vec<Value>) {
 }
 
 #[test]
-fn a_printed_seed_replays_its_failure() {
+#[ignore = "slow"]
+fn a_printed_seed_replays_its_failure_nightly() {
     let (folder, errors) = simulated_errors();
     let text = folder.run("sim 'my lock.toml' --seeds 0..200 --verbose", 1);
     for error in errors {
@@ -515,6 +532,7 @@ fn a_bare_seed_says_whose_lock_it_shows() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_simulated_trace_has_the_durations_of_the_description() {
     let (folder, errors) = simulated_errors();
     for error in errors {
@@ -525,6 +543,7 @@ fn a_simulated_trace_has_the_durations_of_the_description() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_trace_has_the_name_of_its_error_and_its_released_name() {
     let (folder, errors) = simulated_errors();
     for error in errors {
@@ -538,6 +557,7 @@ fn a_trace_has_the_name_of_its_error_and_its_released_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_warning_has_a_name_that_can_be_allowed() {
     let lock = "library = 'go-redsync'\nnodes = 1\nttl = '8s'\nrenew_every = '7500ms'\n\
                 options.tries = 1\ncalls.retries = 'acquire'\nlifecycle.stop = ['cancel', 'join', 'release']\n";

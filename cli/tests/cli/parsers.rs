@@ -134,6 +134,7 @@ proptest! {
 
     /// A reply is parsed as soon as it is complete, and independently of what follows it.
     #[test]
+    #[ignore = "slow"]
     fn replies(bytes in inputs("replies")) {
         let Ok(Some((value, length))) = parse(&bytes) else { return Ok(()) };
         prop_assert!(length <= bytes.len());
@@ -145,6 +146,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn texts(
         (name, round_trip, input) in select(TEXTS.to_vec()).prop_flat_map(|(name, round_trip)| {
             inputs(name).prop_map(move |input| (name, round_trip, input))

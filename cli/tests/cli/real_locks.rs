@@ -33,6 +33,7 @@ fn nodes_in(folder: &Folder, name: &str) -> u8 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_has_the_errors_of_its_library() {
     let (race, overrun) = ("renewal_after_own_release", "works_after_expiry");
     let mutex = example("redis-semaphore-mutex");
@@ -46,7 +47,8 @@ fn each_has_the_errors_of_its_library() {
 }
 
 #[test]
-fn reported_bugs_are_found_until_they_are_fixed() {
+#[ignore = "slow"]
+fn reported_bugs_are_found_until_they_are_fixed_nightly() {
     for (name, cause, [bug, fix], [before, wrong_fix]) in [
         (
             "go-redsync-4.12.0",
@@ -73,7 +75,8 @@ fn reported_bugs_are_found_until_they_are_fixed() {
 }
 
 #[test]
-fn a_fault_at_one_server_is_shown_with_all_servers() {
+#[ignore = "slow"]
+fn a_fault_at_one_server_is_shown_with_all_servers_nightly() {
     for (library, fields, nodes) in [
         ("go-redsync", "faults = ['amnesia']", 2),
         ("go-redsync", "faults = ['amnesia']", 3),
@@ -92,6 +95,7 @@ fn a_fault_at_one_server_is_shown_with_all_servers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_seed_keeps_its_servers_only_if_they_matter() {
     for fault in ["faults = ['amnesia']", "clocks.jump = '7s'"] {
         let racy = CAREFUL.replace("'join', ", "");
@@ -103,6 +107,7 @@ fn a_seed_keeps_its_servers_only_if_they_matter() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_assumed_end_of_the_work_is_only_partly_checked() {
     let folder = Folder::with("lock.toml", "library = 'redisson'\nttl = '8s'");
     for command in ["check lock.toml", "sim lock.toml", "replay 0 --description lock.toml"] {
@@ -118,7 +123,8 @@ const WAITING: &str = "library = 'custom'\nnodes = 3\nttl = '10s'\nrenew_every =
     cancel = 'waits' }\ncalls.work_during_renewal = 'waits'\n";
 
 #[test]
-fn two_holders_on_several_servers_are_found_without_rivals() {
+#[ignore = "slow"]
+fn two_holders_on_several_servers_are_found_without_rivals_nightly() {
     // No rival stands for a client with two commands. And on one server, the error also fails the renewal.
     let text = WAITING.replace("set_nx_px", "setnx_then_expire")
         + "calls.late_reply = 'rejected'\ncalls.renewal_releases = 'on_error'\n\
@@ -134,6 +140,7 @@ fn two_holders_on_several_servers_are_found_without_rivals() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_remedies_for_work_that_waits_give_a_file_that_passes() {
     let folder = Folder::with("lock.toml", WAITING);
     folder.expect("check lock.toml", 1, "late_reply = \"rejected\" in [calls]");

@@ -32,6 +32,7 @@ fn answer(folder: &Folder, run: &str, text: &str, code: i32) -> serde_json::Valu
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_confirms_a_wrong_fix() {
     let folder = Folder::with("lock.toml", RACY);
     let sleeps = RACY.replace("'cancel', ", "'cancel', 'sleep', ");
@@ -47,6 +48,7 @@ fn no_seed_confirms_a_wrong_fix() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_seed_confirms_a_fix_only_with_a_search() {
     let folder = Folder::with("lock.toml", fixed());
     folder.expect("replay 0 --description lock.toml", 0, "One run confirms no fix");
@@ -55,6 +57,7 @@ fn a_seed_confirms_a_fix_only_with_a_search() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_saved_trace_is_a_regression_test() {
     for (command, prefix) in [("check", "lock"), ("sim", "lock-sim")] {
         let (folder, trace) = (failing(command, RACY), format!("{prefix}-{RACE}.trace"));
@@ -71,6 +74,7 @@ fn a_saved_trace_is_a_regression_test() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_run_can_be_saved_and_no_run_replaces_no_file() {
     let folder = failing("check", RACY);
     let line =
@@ -86,6 +90,7 @@ fn a_new_run_can_be_saved_and_no_run_replaces_no_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn another_error_is_named_and_does_not_cut_the_search_short() {
     let (folder, trace) = (failing("check", RACY), format!("lock-{RACE}.trace"));
     let answer = answer(&folder, &trace, &joined(), 0);
@@ -97,6 +102,7 @@ fn another_error_is_named_and_does_not_cut_the_search_short() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn to_allow_a_failure_does_not_remove_it() {
     let folder = failing("check", RACY);
     let sleeps = fixed().replace("join", "sleep");
@@ -106,6 +112,7 @@ fn to_allow_a_failure_does_not_remove_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_is_only_assumed_or_sampled_confirms_no_fix() {
     let folder = failing("check", RACY);
     let work = "lock-works_after_expiry.trace";
@@ -122,6 +129,7 @@ fn what_is_only_assumed_or_sampled_confirms_no_fix() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lock_that_only_one_command_can_run_gets_an_answer() {
     let folder = failing("check", RACY);
     let fails_over = fixed() + "faults = ['failover']";
@@ -131,6 +139,7 @@ fn a_lock_that_only_one_command_can_run_gets_an_answer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pass_names_what_the_description_no_longer_has() {
     let lock = "library = 'redis-py'\nttl = '8s'\nrenew_every = 'never'\nlifecycle.work_ends = 'at_expiry'\n";
     for (line, text, words) in [
@@ -145,6 +154,7 @@ fn a_pass_names_what_the_description_no_longer_has() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_answer_has_the_name_that_was_asked_for() {
     let safe = crate::workflow::safe(leasehold_model::description::Library::Custom);
     let folder = Folder::with("lock.toml", safe.replace("release = 'compare'", "release = 'del'"));
@@ -162,6 +172,7 @@ fn on_three_nodes(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_join_alone_needs_no_search_on_several_servers() {
     let folder = failing("check", &on_three_nodes(RACY));
     let trace = format!("lock-{RACE}.trace");
@@ -186,6 +197,7 @@ fn a_search_that_times_out_confirms_nothing_and_says_what_is_left() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_late_renewal_under_another_name_is_not_denied() {
     let line = format!("replay 0 --description lock.toml --property {RACE}");
     let text = fixed() + "timeouts.command = '200ms'\n";
@@ -195,6 +207,7 @@ fn a_late_renewal_under_another_name_is_not_denied() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_clean_up_of_a_try_is_not_taken_for_the_release() {
     let is_blamed = |text: &str| {
         let result = Folder::with("lock.toml", on_three_nodes(text)).json("sim lock.toml", 1);
@@ -204,7 +217,8 @@ fn the_clean_up_of_a_try_is_not_taken_for_the_release() {
 }
 
 #[test]
-fn every_cause_can_be_asked_for() {
+#[ignore = "slow"]
+fn every_cause_can_be_asked_for_nightly() {
     let folder = Folder::with("lock.toml", fixed());
     let of_leases = leasehold_sim::Cause::ALL.map(leasehold_sim::Cause::failure);
     for cause in of_leases.into_iter().chain(leasehold_world::Named::CAUSES).map(|it| it.id()) {
@@ -219,6 +233,7 @@ fn every_cause_can_be_asked_for() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_directory_passes_once_all_its_failures_are_fixed() {
     let folder = failing("check", RACY);
     for (text, code, passing) in [(RACY.to_owned(), 1, 0), (joined(), 1, 1), (fixed(), 0, 2)] {
@@ -236,6 +251,7 @@ fn a_directory_passes_once_all_its_failures_are_fixed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_seed_that_is_cut_at_a_cause_keeps_its_verdict() {
     let folder = Folder::with("lock.toml", RACY);
     for lock in ["--description lock.toml", "--lifecycle detached"] {

@@ -174,6 +174,7 @@ fn settings_with_every_field_are_searched() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn expected_verdicts_are_compared() {
     let files = Files::new();
     let (code, result) = files.json(CHECK_EXPECTED);
@@ -184,7 +185,8 @@ fn expected_verdicts_are_compared() {
 
 /// The file has every search of that release. Some are now in other scopes, and others are new.
 #[test]
-fn all_expected_verdicts_of_the_release_are_met() {
+#[ignore = "slow"]
+fn all_expected_verdicts_of_the_release_are_met_nightly() {
     let (code, result) = Files::new().json("check --expected all-expected.json");
     assert_eq!((code, &result["mismatches"]), (0, &json!([])));
 }

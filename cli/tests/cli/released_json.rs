@@ -83,6 +83,7 @@ fn only_removed_fields_and_other_types_are_changes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_keep_their_fields() {
     let files = Files::of_all_releases();
     let servers = servers(1);
@@ -112,6 +113,7 @@ fn commands_keep_their_fields() {
 /// `released_files` checks the fields of the replays.
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow"]
 fn test_keeps_its_fields() {
     let files = Files::of_all_releases();
     let lines = sections().map(|(line, _)| line);

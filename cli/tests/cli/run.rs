@@ -142,6 +142,7 @@ fn the_password_comes_from_a_variable_and_is_never_printed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn run_waits_for_a_lock_that_is_held() {
     let servers = servers(1);
     let first = hold(&servers, &[], &["sleep", "2"]);
@@ -169,6 +170,7 @@ fn a_lock_that_is_not_acquired_has_its_own_exit_code() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_lock_of_a_killed_run_expires_after_its_ttl() {
     let servers = servers(3);
     let mut first = hold(&servers, &["--ttl", "2s"], &["sleep", "3"]);
@@ -215,6 +217,7 @@ fn a_command_dies_with_a_run_that_is_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sigterm_is_sent_at_the_grace_time_before_the_lease_expires() {
     const TTL: Duration = Duration::from_secs(4);
     let servers = servers(3);
@@ -245,6 +248,7 @@ fn sigterm_is_sent_at_the_grace_time_before_the_lease_expires() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_that_ends_after_sigterm_is_not_killed() {
     let servers = servers(3);
     let directory = tempfile::tempdir().unwrap();
@@ -282,6 +286,7 @@ fn a_signal_that_is_ignored_remains_ignored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_signal_while_waiting_ends_the_wait() {
     let servers = servers(1);
     servers[0].query::<()>(&["SET", "k", "another"]);
@@ -339,6 +344,7 @@ fn the_command_is_stopped_when_the_keys_are_gone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_that_ignores_sigterm_is_killed_before_the_lock_expires() {
     let servers = servers(3);
     let script = "trap '' TERM; while :; do sleep 0.05; done";
@@ -361,6 +367,7 @@ fn is_ignored(number: u32) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn signals_are_forwarded_and_the_lock_is_released() {
     let servers = servers(3);
     let signals = [(15, "TERM"), (2, "INT"), (1, "HUP"), (3, "QUIT"), (10, "USR1"), (12, "USR2")];
@@ -384,6 +391,7 @@ fn signals_are_forwarded_and_the_lock_is_released() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow"]
 fn any_other_signal_that_would_end_run_stops_the_job_and_releases_the_lock() {
     let servers = servers(1);
     // From SIGILL to SIGSYS, and real-time signals at both ends of their range.
@@ -408,6 +416,7 @@ fn the_command_inherits_no_blocked_signal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn errors_are_printed_on_one_line() {
     let nowhere = |options: &[&str]| {
         let mut run = Command::new(binary());

@@ -62,6 +62,7 @@ impl Drop for Shell {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_descendants_are_stopped_when_renewals_fail() {
     let job = "(sh worker orphan &); (env -i setsid sh worker daemon &); sh worker child; true";
     for on_terminal in [false, true] {
@@ -137,6 +138,7 @@ fn a_suspended_job_can_be_continued() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_that_stays_suspended_is_stopped() {
     let script = "set -m; true | $RUN --ttl 4s -- sh job 2>errors";
     let mut shell =

@@ -28,6 +28,7 @@ fn a_nested_run_is_refused_only_for_the_same_lock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_denied_run_names_the_holder_by_its_label() {
     let servers = servers(1);
     for options in [&[][..], &["--label", "nightly backup"], &["--no-label"]] {
@@ -103,6 +104,7 @@ fn the_command_is_stopped_at_the_maximum_hold_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tls_files_are_used_and_errors_name_their_options() {
     let server = TlsServer::start(true);
     let directory = tempfile::tempdir().unwrap();

@@ -20,6 +20,7 @@ fn full_stream(is_nonblocking: bool) -> (UnixStream, OwnedFd) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_blocked_log_delays_neither_renewals_nor_the_stop_and_arrives_later() {
     let servers = servers(1);
     let (mut reader, writer) = full_stream(false);
@@ -45,6 +46,7 @@ fn a_blocked_log_delays_neither_renewals_nor_the_stop_and_arrives_later() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn run_releases_and_exits_although_its_log_stays_blocked() {
     let servers = servers(1);
     let (_reader, writer) = full_stream(false);

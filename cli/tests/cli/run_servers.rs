@@ -61,6 +61,7 @@ fn win_a_bare_majority(servers: &[Server], options: &[&str], job: &Job) -> Child
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_that_won_a_bare_majority_survives_the_loss_of_a_server() {
     let mut servers = servers(3);
     let job = Job::new();
@@ -75,6 +76,7 @@ fn a_job_that_won_a_bare_majority_survives_the_loss_of_a_server() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_repair_a_bare_majority_stays_one() {
     let servers = servers(3);
     let job = Job::new();

@@ -41,7 +41,8 @@ fn assert_ends(files: &Files, line: &str, code: i32, words: &str) {
 }
 
 #[test]
-fn the_merge_of_all_shards_equals_a_single_run() {
+#[ignore = "slow"]
+fn the_merge_of_all_shards_equals_a_single_run_nightly() {
     for (line, code) in [
         ("sim --seeds 7..1500", 0),
         ("sim --lifecycle detached --seeds 0..100", 1),
@@ -57,6 +58,7 @@ fn the_merge_of_all_shards_equals_a_single_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_missing_shard_is_named_and_does_not_pass() {
     for line in ["sim", "sim --client --seeds 0..6", CHECK] {
         let files = shards(line);
@@ -81,6 +83,7 @@ fn a_missing_shard_is_named_and_does_not_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_violation_is_final_and_the_merge_saves_its_trace() {
     let files = shards("check --scope hazards --lifecycle joined --mutant from-round-end");
     assert!(!files.path().join("counterexamples").exists());
@@ -91,6 +94,7 @@ fn a_violation_is_final_and_the_merge_saves_its_trace() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn duplicates_and_strangers_are_refused() {
     let files = shards("sim --seeds 0..30");
     assert_ends(&files, "merge 1.json 2.json 2.json 3.json", 2, "are both part 2/3");
@@ -152,7 +156,8 @@ fn a_digest_that_javascript_has_rounded_is_restored() {
 }
 
 #[test]
-fn sigterm_keeps_the_results_so_far() {
+#[ignore = "slow"]
+fn sigterm_keeps_the_results_so_far_nightly() {
     let files = Files::new();
     files.write(
         "lock.toml",

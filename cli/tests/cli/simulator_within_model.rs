@@ -23,6 +23,7 @@ fn compare(scope: &Small, simulated: &Settings, runs: u64) -> Result<Inclusion, 
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_simulated_state_was_visited_by_the_checker() {
     let simulate = |seed, scope| record_plan(&Plan::in_ticks(seed, scope)).1;
     let results = check_small_scopes(&simulate, &CONTROL);
@@ -41,6 +42,7 @@ fn every_simulated_state_was_visited_by_the_checker() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn simulations_with_other_constants_leave_the_visited_states() {
     let scope = small().into_iter().find(|scope| scope.name == "joined, touch, fifo").unwrap();
     let changes: [fn(&mut Settings); 3] = [

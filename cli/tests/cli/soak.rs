@@ -17,8 +17,18 @@ fn json(output: &Output) -> Value {
     serde_json::from_str(&text).unwrap_or_else(|_| panic!("{output:?}"))
 }
 
+/// `.ci/run` gives each commit a seed of its own.
 #[test]
-fn overlaps_are_detected_when_clocks_run_too_fast() {
+#[ignore = "slow"]
+fn the_library_survives_a_minute_of_faults() {
+    let seed = std::env::var("SOAK_SEED").unwrap_or_else(|_| "0".to_owned());
+    let output = soak(&["--for", "1m", "--seed", &seed]).output().unwrap();
+    assert!(output.status.success(), "SOAK_SEED={seed}: {output:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn overlaps_are_detected_when_clocks_run_too_fast_nightly() {
     lengthening(15_000, |run_ms| {
         let time = format!("{run_ms}ms");
         let output = soak(&["--for", &time, "--fast-clocks", "--json"]).output().unwrap();
@@ -43,7 +53,8 @@ fn has_lease(path: &Path) -> bool {
 }
 
 #[test]
-fn a_stopped_soak_reports_its_results_and_leaves_no_files() {
+#[ignore = "slow"]
+fn a_stopped_soak_reports_its_results_and_leaves_no_files_nightly() {
     let folder = tempfile::tempdir().unwrap();
     let mut command = soak(&["--for", "9m", "--write", folder.path().to_str().unwrap()]);
     command.env("TMPDIR", folder.path());

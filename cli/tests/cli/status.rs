@@ -36,6 +36,7 @@ fn the_answer_comes_first_and_is_the_exit_code() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn a_minimum_hold_outlasts_run_and_status_shows_it() {
     for program in programs() {
         let servers = [Server::start_program(program)];

@@ -29,6 +29,7 @@ fn in_terminal(files: &Files, columns: u16, line: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn output_fits_a_terminal_and_loses_no_word() {
     let files = Files::new();
     for line in [
@@ -67,6 +68,7 @@ fn piped_output_does_not_depend_on_the_variable_columns() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_log_of_run_has_no_colours_in_a_pipe() {
     let files = Files::new();
     let node = format!("unix://{}/missing.sock", files.path().display());

@@ -8,6 +8,7 @@ fn is_found(tested: &Tested, name: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_requests_of_a_run_that_fails_are_judged() {
     let job =
         "take lock:a || exit 0; ask SETEX lock:a 600 done; release lock:a; [[ $reply == :1 ]]";
@@ -28,6 +29,7 @@ fn a_lock_without_nx_is_found_if_its_name_or_the_user_says_that_it_is_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_release_that_is_never_sent_after_its_comparison_is_found() {
     let job = "take lock:a || exit 0; ask GET lock:a; exit 0";
     let tested = Tested::script(&["--key", "lock:a"], job);
@@ -35,7 +37,8 @@ fn a_release_that_is_never_sent_after_its_comparison_is_found() {
 }
 
 #[test]
-fn a_copy_that_fails_after_its_wait_is_found_unless_it_fails_after_any_other() {
+#[ignore = "slow"]
+fn a_copy_that_fails_after_its_wait_is_found_unless_it_fails_after_any_other_nightly() {
     let job = |end| {
         format!(
             "waited=0; until take lock:a; do waited=1; sleep 0.05; done
@@ -47,7 +50,8 @@ fn a_copy_that_fails_after_its_wait_is_found_unless_it_fails_after_any_other() {
 }
 
 #[test]
-fn a_service_that_checks_and_then_sets_is_not_told_of_clocks() {
+#[ignore = "slow"]
+fn a_service_that_checks_and_then_sets_is_not_told_of_clocks_nightly() {
     let service = "while true; do
         ask EXISTS lock:a || { ask SET lock:a 1 EX 5; work; ask DEL lock:a; }; sleep 0.3; done";
     let tested = Tested::script(&["--for", "3s"], service);

@@ -27,6 +27,7 @@ fn notes(options: &[&str], start: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_login_is_accepted_until_the_program_sets_up_its_own_users() {
     let hello = format!("{CLI} HELLO 2 SETNAME auth AUTH app secret | grep -q proto");
     let start = format!(
@@ -36,6 +37,7 @@ fn any_login_is_accepted_until_the_program_sets_up_its_own_users() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wait_is_confirmed_and_the_result_says_so() {
     assert!(
         notes(&[], "ask WAIT 2 0 && [ $reply = :2 ]").contains("without a replica, so failovers")
@@ -43,7 +45,8 @@ fn wait_is_confirmed_and_the_result_says_so() {
 }
 
 #[test]
-fn the_servers_pose_only_for_a_client_that_insists() {
+#[ignore = "slow"]
+fn the_servers_pose_only_for_a_client_that_insists_nightly() {
     let slots = format!("{CLI} CLUSTER SLOTS | grep -qx $REDIS_PORT");
     let listed = format!("{CLI} SENTINEL MASTERS | grep -qx shop");
     for (start, pose) in [
@@ -68,7 +71,8 @@ fn the_servers_pose_only_for_a_client_that_insists() {
 }
 
 #[test]
-fn the_name_of_a_primary_is_also_read_from_the_run_that_met_a_sentinel() {
+#[ignore = "slow"]
+fn the_name_of_a_primary_is_also_read_from_the_run_that_met_a_sentinel_nightly() {
     // As redis-py 6, this client names no primary if the server is no Sentinel.
     let needs = |name: &str| {
         format!(
@@ -84,6 +88,7 @@ fn the_name_of_a_primary_is_also_read_from_the_run_that_met_a_sentinel() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_variables_of_the_test_are_expanded_and_spring_gets_its_own() {
     let folder = tempfile::tempdir().unwrap();
     let project = "version = 1\n[test.job]\ncommand = 'bash job'\n\
@@ -96,7 +101,8 @@ fn only_the_variables_of_the_test_are_expanded_and_spring_gets_its_own() {
 }
 
 #[test]
-fn a_flood_of_output_is_refused_while_it_lasts() {
+#[ignore = "slow"]
+fn a_flood_of_output_is_refused_while_it_lasts_nightly() {
     let folder = tempfile::tempdir().unwrap();
     let flood = "yes 'importing one more order' | head -n 1000000; touch ended";
     let (_, text) = leasehold(folder.path(), &["test", "--quiet", "--", "sh", "-c", flood]).quiet();
@@ -105,7 +111,8 @@ fn a_flood_of_output_is_refused_while_it_lasts() {
 }
 
 #[test]
-fn sigterm_reaches_a_job_once_behind_launchers() {
+#[ignore = "slow"]
+fn sigterm_reaches_a_job_once_behind_launchers_nightly() {
     let plan = "hazard = 'two_holders'\nlock = 'lock:a'\ncopies = 2\nfaults = ['term work#1']";
     let dying = "sh -c 'JOB; true' | cat";
     let forwarding = r#"JOB & trap "kill $!; sleep 0.3; exit" TERM; wait"#;
@@ -124,6 +131,7 @@ fn sigterm_reaches_a_job_once_behind_launchers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_holder_in_a_partition_does_not_learn_that_its_connection_was_killed() {
     // A waiter ends the connection of a holder whose counter stands still. The holder stops if it notices.
     let job = r#"
@@ -143,6 +151,7 @@ fn a_holder_in_a_partition_does_not_learn_that_its_connection_was_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_plan_of_a_service_keeps_its_time() {
     let service = format!("{PLAIN_DEL}; exec sleep 600");
     let tested = Tested::script(&["--for", "1s", "--key", "lock:a"], &service);

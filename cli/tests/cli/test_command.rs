@@ -34,7 +34,8 @@ fn shell(folder: &TempDir, options: &[&str], script: &str) -> Ended {
 }
 
 #[test]
-fn a_plan_shows_its_timeline_on_every_server_until_the_mistake_is_fixed() {
+#[ignore = "needs other programs"]
+fn a_plan_shows_its_timeline_on_every_server_until_the_mistake_is_fixed_nightly() {
     let folder = with_plan(&format!("\u{feff}{}", PLAN.replace('\n', "\r\n")));
     for server in programs() {
         let options =
@@ -75,6 +76,7 @@ fn the_manual_lists_every_hazard_point_and_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_complaint_counts_even_if_a_test_runner_prints_it_at_its_end() {
     let race = "\"short_stall work#9\", \"hold renew#1\"";
     let plan = PLAN.replace("deleted_by_anothers_release", "renewal_after_own_release");
@@ -91,6 +93,7 @@ fn a_complaint_counts_even_if_a_test_runner_prints_it_at_its_end() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_that_may_be_a_second_lock_is_named_although_it_is_not_tested() {
     let cli = "redis-cli -h $REDIS_HOST -p $REDIS_PORT";
     let script = format!(
@@ -102,6 +105,7 @@ fn a_key_that_may_be_a_second_lock_is_named_although_it_is_not_tested() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_plan_whose_fault_never_happens_is_inconclusive() {
     let folder = with_plan(&PLAN.replace("release#1", "release#2"));
     let (code, text) = test_in(&folder, &["--replay", "plan.toml"], "steps=2").quiet();
@@ -109,6 +113,7 @@ fn a_plan_whose_fault_never_happens_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn a_finding_saves_its_plan_and_reaches_junit_annotations_and_the_page() {
     let tested =
         Tested::new(&["--junit", "r.xml", "--html", "r.html"], "plain_del no_cleanup steps=8");
@@ -163,6 +168,7 @@ fn a_finding_saves_its_plan_and_reaches_junit_annotations_and_the_page() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_that_cannot_be_tested_never_passes() {
     let folder = tempfile::tempdir().unwrap();
     let ask = |words: &str| format!("redis-cli -u $REDIS_URL {words}");
@@ -200,6 +206,7 @@ fn a_command_that_cannot_be_tested_never_passes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bad_input_is_refused_with_its_remedy() {
     let refuses = |plan: &str, options: &[&str], code: i32, message: &str| {
         let ended = shell(&with_plan(plan), options, "exec no-such-program");
@@ -240,6 +247,7 @@ fn bad_input_is_refused_with_its_remedy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn runs_take_turns_if_they_disturb_each_other() {
     let folder = with_plan(PLAN);
     let script = format!("exec flock --nonblock busy {} plain_del steps=15", homemade());
@@ -267,6 +275,7 @@ fn processes(folder: &Path) -> Vec<char> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nothing_is_left_behind_when_the_test_is_ended_while_the_program_is_paused() {
     let pause = PLAN.replace("steal release", "pause work").replace("nodes", "copies = 3\nnodes");
     let script = format!(

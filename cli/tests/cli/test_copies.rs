@@ -8,7 +8,8 @@ use serde_json::json;
 use crate::test_hazards::{Tested, homemade, test_in};
 
 #[test]
-fn work_after_the_release_has_two_holders_and_its_plan_needs_copies() {
+#[ignore = "slow"]
+fn work_after_the_release_has_two_holders_and_its_plan_needs_copies_nightly() {
     let tested = Tested::new(&["--html", "r.html"], "releases_first no_renewal steps=15");
     tested.assert("found", "two_holders");
     let found = tested.hazard("two_holders");
@@ -36,13 +37,15 @@ fn work_after_the_release_has_two_holders_and_its_plan_needs_copies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lines_after_a_lease_that_has_protected_a_read_are_no_work() {
     let tested = Tested::new(&[], "reads releases_first no_renewal steps=15");
     assert_eq!((tested.code, &tested.hazard("two_holders")["verdict"]), (0, &json!("not_checked")));
 }
 
 #[test]
-fn three_steps_after_a_pause_show_beside_a_copy_that_is_started_again() {
+#[ignore = "slow"]
+fn three_steps_after_a_pause_show_beside_a_copy_that_is_started_again_nightly() {
     let tested = Tested::new(&[], "checks_batches tries_once no_renewal steps=15");
     let found = tested.hazard("works_after_pause");
     assert_eq!(
@@ -54,6 +57,7 @@ fn three_steps_after_a_pause_show_beside_a_copy_that_is_started_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shutdown_that_releases_while_the_work_drains_has_two_holders() {
     let folder = tempfile::tempdir().unwrap();
     let plan = "version = 2\nhazard = 'two_holders'\nnodes = 1\nlock = 'lock'\ncopies = 2\nfaults = ['term work#1']";
@@ -72,6 +76,7 @@ fn a_shutdown_that_releases_while_the_work_drains_has_two_holders() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shutdown_that_ends_the_work_but_not_the_renewals_is_found() {
     let folder = tempfile::tempdir().unwrap();
     let plan = "version = 2\nhazard = 'renewer_never_stops'\nnodes = 1\nlock = 'lock'\ncopies = 2\nfaults = ['term work#1']";
@@ -95,20 +100,23 @@ fn a_shutdown_that_ends_the_work_but_not_the_renewals_is_found() {
 }
 
 #[test]
-fn a_holder_that_releases_when_its_connection_drops_has_two_holders() {
+#[ignore = "slow"]
+fn a_holder_that_releases_when_its_connection_drops_has_two_holders_nightly() {
     let tested = Tested::new(&[], "releases_on_error steps=15");
     assert_eq!(tested.hazard("two_holders")["plan"], json!(["reset renew#1"]), "{:#}", tested.json);
 }
 
 #[test]
-fn a_key_that_differs_in_each_copy_is_a_warning() {
+#[ignore = "slow"]
+fn a_key_that_differs_in_each_copy_is_a_warning_nightly() {
     let tested = Tested::new(&[], "random_key steps=8");
     tested.assert("found", "key_per_instance");
     assert_eq!((tested.code, &tested.hazard("two_holders")["verdict"]), (0, &json!("not_checked")));
 }
 
 #[test]
-fn a_lock_whose_leases_are_unknown_is_tested_with_copies_alone() {
+#[ignore = "slow"]
+fn a_lock_whose_leases_are_unknown_is_tested_with_copies_alone_nightly() {
     let careful = Tested::new(&[], "zset no_renewal steps=15");
     careful.assert("clean", "two_holders key_per_instance works_after_pause no_ttl");
     // Its job ends before a lease that is cut off does.
@@ -118,7 +126,8 @@ fn a_lock_whose_leases_are_unknown_is_tested_with_copies_alone() {
 }
 
 #[test]
-fn what_only_a_rival_from_an_earlier_run_suggests_is_not_reported() {
+#[ignore = "slow"]
+fn what_only_a_rival_from_an_earlier_run_suggests_is_not_reported_nightly() {
     let tested = Tested::new(&[], "deadline key_ttl=2500 no_renewal steps=15");
     assert_eq!(tested.code, 0, "{:#}", tested.json);
     assert_eq!(tested.hazard("works_after_denial")["verdict"], "not_checked");
@@ -126,14 +135,16 @@ fn what_only_a_rival_from_an_earlier_run_suggests_is_not_reported() {
 }
 
 #[test]
-fn a_waiter_that_takes_the_key_from_a_live_holder_does_not_share_it() {
+#[ignore = "slow"]
+fn a_waiter_that_takes_the_key_from_a_live_holder_does_not_share_it_nightly() {
     let tested = Tested::new(&[], "breaks_lock no_renewal steps=18");
     let found = tested.hazard("two_holders");
     assert_eq!((&found["verdict"], &found["plan"]), (&json!("found"), &json!([])), "{found:#}");
 }
 
 #[test]
-fn a_line_that_a_waiter_prints_too_is_no_work() {
+#[ignore = "slow"]
+fn a_line_that_a_waiter_prints_too_is_no_work_nightly() {
     let tested = Tested::new(&[], "ticks steps=12");
     tested.assert("found", "");
     assert_eq!(tested.json["work"]["lines"], json!(["charging order #"]));
@@ -142,7 +153,8 @@ fn a_line_that_a_waiter_prints_too_is_no_work() {
 }
 
 #[test]
-fn a_key_like_a_cache_entry_is_a_lock_if_it_keeps_a_copy_from_its_work() {
+#[ignore = "slow"]
+fn a_key_like_a_cache_entry_is_a_lock_if_it_keeps_a_copy_from_its_work_nightly() {
     let lock = Tested::new(&[], "imports tries_once steps=25");
     let reason = lock.hazard("works_after_pause")["reason"].as_str().unwrap();
     assert!(lock.code == 1 && reason.starts_with("import:running: "), "{:#}", lock.json);
@@ -153,7 +165,8 @@ fn a_key_like_a_cache_entry_is_a_lock_if_it_keeps_a_copy_from_its_work() {
 }
 
 #[test]
-fn leases_that_cannot_be_followed_leave_the_work_under_other_locks_unchecked() {
+#[ignore = "slow"]
+fn leases_that_cannot_be_followed_leave_the_work_under_other_locks_unchecked_nightly() {
     let tested = Tested::new(&[], "imports deadline no_renewal steps=8");
     let reason = tested.hazard("fails_open")["reason"].as_str().unwrap();
     assert!(reason.contains("work may belong to orders:42"), "{reason}");
@@ -161,6 +174,7 @@ fn leases_that_cannot_be_followed_leave_the_work_under_other_locks_unchecked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pause_that_does_not_stop_the_program_proves_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let plan = "version = 1\nhazard = 'works_after_pause'\nnodes = 1\nlock = 'orders:*'\nfaults = ['pause work#1']";

@@ -48,6 +48,7 @@ fn in_one_line(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_contradiction_fails_even_if_its_hazard_is_allowed() {
     let folder = folder(LOCK);
     let test = |options: &[&str], job| {
@@ -75,6 +76,7 @@ fn a_contradiction_fails_even_if_its_hazard_is_allowed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_path_starts_at_the_project_file_and_the_replay_line_keeps_the_option() {
     let folder = folder(LOCK);
     let project = format!(
@@ -110,6 +112,7 @@ fn an_invalid_description_is_refused_before_the_first_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_description_that_fails_its_check_rules_nothing_out_and_does_not_pass() {
     let folder = folder(&LOCK.replace("at_expiry", "never"));
     for (job, relation) in [("steps=4", Value::Null), ("plain_del steps=4", "undecided".into())] {
@@ -121,6 +124,7 @@ fn a_description_that_fails_its_check_rules_nothing_out_and_does_not_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_whole_test_observes_true_fields_and_warns_of_an_untrue_one_without_a_hazard() {
     let options = ["--description", "lock.toml", "--json", "--patience", "3s"];
     let file = format!("{LOCK}[calls]\ncleanup = 'each_try'");
@@ -138,6 +142,7 @@ fn a_whole_test_observes_true_fields_and_warns_of_an_untrue_one_without_a_hazard
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_file_names_the_number_of_servers_unless_the_option_does() {
     let folder = folder(&format!("nodes = 3\n{}", LOCK.replace("at_expiry", "never")));
     for (options, servers) in [(&[][..], 3), (&["--nodes", "1"], 1)] {

@@ -1,5 +1,6 @@
 //! `leasehold test` on a home-made lock: each mistake is found, and nothing else.
 
+mod replays;
 pub(crate) mod store;
 
 use std::collections::BTreeSet;
@@ -108,6 +109,7 @@ impl Tested {
 const DEAF: &str = "works_after_refused_renewal works_after_expiry works_after_pause";
 
 #[test]
+#[ignore = "slow"]
 fn a_correct_lock_is_clean_although_another_thread_prints_all_the_time() {
     let tested = Tested::new(&["--nodes", "3", "--require", "all"], "heartbeat ttl=3000 steps=42");
     tested.assert("found", "");
@@ -118,6 +120,7 @@ fn a_correct_lock_is_clean_although_another_thread_prints_all_the_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mistakes_of_the_renewer_are_found() {
     let tested = Tested::new(&[], "unjoined deaf renewer_quits only_evalsha");
     tested.assert(
@@ -130,14 +133,16 @@ fn mistakes_of_the_renewer_are_found() {
 }
 
 #[test]
-fn a_script_that_is_sent_again_needs_no_cache() {
+#[ignore = "slow"]
+fn a_script_that_is_sent_again_needs_no_cache_nightly() {
     let tested = Tested::new(&[], "evalsha steps=12");
     tested.assert("found", "");
     assert_eq!(tested.hazard("needs_script_cache")["verdict"], "clean");
 }
 
 #[test]
-fn mistakes_of_the_acquisition_are_found() {
+#[ignore = "slow"]
+fn mistakes_of_the_acquisition_are_found_nightly() {
     let tested = Tested::new(&[], "setnx spins works_anyway no_cleanup");
     let found = "no_ttl retries_without_pause works_after_denial fails_open";
     for name in found.split(' ') {
@@ -147,6 +152,7 @@ fn mistakes_of_the_acquisition_are_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_without_the_token_are_found() {
     let tested = Tested::new(&[], "plain_del blind_expire silent");
     tested.assert(
@@ -159,7 +165,8 @@ fn commands_without_the_token_are_found() {
 }
 
 #[test]
-fn warnings_do_not_fail_the_test_and_a_lease_that_is_counted_from_the_reply_is_found() {
+#[ignore = "slow"]
+fn warnings_do_not_fail_the_test_and_a_lease_that_is_counted_from_the_reply_is_found_nightly() {
     let options = ["--nodes", "3", "--allow", "works_after_expiry"];
     let tested = Tested::new(&options, "recreates no_timeout counts_from_reply no_cleanup");
     tested.assert(
@@ -172,7 +179,8 @@ fn warnings_do_not_fail_the_test_and_a_lease_that_is_counted_from_the_reply_is_f
 }
 
 #[test]
-fn a_reused_token_and_a_unanimous_vote_are_found_and_can_be_allowed() {
+#[ignore = "slow"]
+fn a_reused_token_and_a_unanimous_vote_are_found_and_can_be_allowed_nightly() {
     let options = ["--nodes", "3", "--allow", "deleted_by_late_cleanup,needs_all_nodes"];
     let tested = Tested::new(&options, "reuses_token needs_all");
     tested.assert("found", "deleted_by_late_cleanup needs_all_nodes waits_for_all_nodes");
@@ -183,21 +191,24 @@ fn a_reused_token_and_a_unanimous_vote_are_found_and_can_be_allowed() {
 }
 
 #[test]
-fn a_client_that_is_content_with_a_minority_is_found() {
+#[ignore = "slow"]
+fn a_client_that_is_content_with_a_minority_is_found_nightly() {
     let tested = Tested::new(&["--nodes", "3"], "one_suffices");
     tested.assert("found", "works_after_denial fails_open works_after_refused_renewal");
     assert_eq!(tested.hazard("fails_open")["plan"], serde_json::json!(["down acquire#1 n0 n1"]));
 }
 
 #[test]
-fn work_in_redis_stays_visible_in_a_partition() {
+#[ignore = "slow"]
+fn work_in_redis_stays_visible_in_a_partition_nightly() {
     let tested = Tested::new(&[], "ledger deaf workers=2");
     tested.assert("found", DEAF);
     assert_eq!(tested.json["work"]["writes"], serde_json::json!(["INCR charged"]));
 }
 
 #[test]
-fn work_on_several_keys_is_not_checked_until_it_names_its_key() {
+#[ignore = "slow"]
+fn work_on_several_keys_is_not_checked_until_it_names_its_key_nightly() {
     let anonymous =
         Tested::new(&["--require", "works_after_refused_renewal"], "workers=2 own_keys");
     anonymous.assert("found", "");
@@ -216,7 +227,8 @@ fn work_on_several_keys_is_not_checked_until_it_names_its_key() {
 }
 
 #[test]
-fn a_race_is_found_in_jobs_of_random_length_but_a_harmless_one_is_no_error() {
+#[ignore = "slow"]
+fn a_race_is_found_in_jobs_of_random_length_but_a_harmless_one_is_no_error_nightly() {
     let jobs = "unjoined silent random workers=3 own_keys jobs=3 steps=15";
     Tested::new(&[], jobs).assert("found", "renewal_after_own_release");
     let harmless = Tested::new(&[], "unjoined quiet_renewer");
@@ -226,7 +238,8 @@ fn a_race_is_found_in_jobs_of_random_length_but_a_harmless_one_is_no_error() {
 }
 
 #[test]
-fn a_stall_makes_a_renewal_due_in_work_that_is_much_shorter_than_the_ttl() {
+#[ignore = "slow"]
+fn a_stall_makes_a_renewal_due_in_work_that_is_much_shorter_than_the_ttl_nightly() {
     let tested = Tested::new(&[], "ttl=8000 steps=18 deaf");
     tested.assert("found", DEAF);
     tested.assert("not_checked", "renewer_dies expires_despite_renewals");
@@ -239,13 +252,15 @@ fn a_stall_makes_a_renewal_due_in_work_that_is_much_shorter_than_the_ttl() {
 }
 
 #[test]
-fn a_renewer_that_begins_after_the_first_step_is_seen() {
+#[ignore = "slow"]
+fn a_renewer_that_begins_after_the_first_step_is_seen_nightly() {
     let tested = Tested::new(&[], "ttl=4000 steps=8 late_timer blind_expire");
     assert_eq!(tested.hazard("renews_anothers_lock")["verdict"], "found");
 }
 
 #[test]
-fn what_fixtures_plant_delete_and_flush_is_no_lease_and_no_mistake() {
+#[ignore = "slow"]
+fn what_fixtures_plant_delete_and_flush_is_no_lease_and_no_mistake_nightly() {
     let allowed = DEAF.replace(' ', ",");
     let tested = Tested::new(&["--require", "all", "--allow", &allowed], "fixtures deaf");
     tested.assert("found", DEAF);
@@ -255,7 +270,8 @@ fn what_fixtures_plant_delete_and_flush_is_no_lease_and_no_mistake() {
 }
 
 #[test]
-fn work_that_is_careless_only_in_its_second_phase_or_changes_its_words_is_not_clean() {
+#[ignore = "slow"]
+fn work_that_is_careless_only_in_its_second_phase_or_changes_its_words_is_not_clean_nightly() {
     Tested::new(&[], "deaf_upload steps=60").assert("found", DEAF);
     let degraded = Tested::new(&[], "degrades");
     let reason = degraded.hazard("works_after_expiry")["reason"].as_str().unwrap();
@@ -264,6 +280,7 @@ fn work_that_is_careless_only_in_its_second_phase_or_changes_its_words_is_not_cl
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pause_outlasts_a_renewal_that_was_on_its_way_when_it_began() {
     let folder = tempfile::tempdir().unwrap();
     let plan = r#"
@@ -279,6 +296,7 @@ fn a_pause_outlasts_a_renewal_that_was_on_its_way_when_it_began() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_expression_that_matches_no_work_fails_the_test() {
     let tested = Tested::new(&["--work", "^chagring"], "steps=8");
     let reason = tested.hazard("fails_open")["reason"].as_str().unwrap();
@@ -290,7 +308,8 @@ fn an_expression_that_matches_no_work_fails_the_test() {
 }
 
 #[test]
-fn the_undisturbed_run_is_judged_too() {
+#[ignore = "slow"]
+fn the_undisturbed_run_is_judged_too_nightly() {
     let futile = Tested::new(&[], "empty_token deaf silent");
     assert_eq!(futile.hazard("expires_despite_renewals")["plan"], serde_json::json!([]));
     futile.assert("found", "expires_despite_renewals");
@@ -298,7 +317,8 @@ fn the_undisturbed_run_is_judged_too() {
 }
 
 #[test]
-fn an_overrun_is_blamed_on_no_fault_and_is_an_error_if_the_program_then_fails() {
+#[ignore = "slow"]
+fn an_overrun_is_blamed_on_no_fault_and_is_an_error_if_the_program_then_fails_nightly() {
     let tested = Tested::new(&[], "no_renewal deaf");
     tested.assert("found", "works_after_expiry expired_nobody_holds works_after_pause");
     assert_eq!(tested.hazard("works_after_expiry")["plan"], serde_json::json!([]));
@@ -311,7 +331,8 @@ fn an_overrun_is_blamed_on_no_fault_and_is_an_error_if_the_program_then_fails() 
 }
 
 #[test]
-fn a_release_that_never_works_is_an_error_and_one_that_shortens_the_ttl_is_none() {
+#[ignore = "slow"]
+fn a_release_that_never_works_is_an_error_and_one_that_shortens_the_ttl_is_none_nightly() {
     let refused = Tested::new(&[], "wrong_release ttl=600000 steps=3");
     assert_eq!(
         (refused.code, &refused.hazard("release_refused")["severity"]),
@@ -322,12 +343,14 @@ fn a_release_that_never_works_is_an_error_and_one_that_shortens_the_ttl_is_none(
 }
 
 #[test]
-fn a_renewal_that_stores_a_new_value_has_not_lost_the_key() {
+#[ignore = "slow"]
+fn a_renewal_that_stores_a_new_value_has_not_lost_the_key_nightly() {
     let tested = Tested::new(&[], "progress steps=18");
     assert_eq!(tested.code, 0, "{:#}", tested.json);
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn a_hash_whose_fields_all_expire_has_a_ttl() {
     if !is_installed(Program::Redis8_6) {
         return;
@@ -351,6 +374,7 @@ fn a_hash_whose_fields_all_expire_has_a_ttl() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stuck_locks_and_a_job_that_fails_at_its_release_are_warnings() {
     let stuck = Tested::new(&[], "ttl=10800000 raises two_keys leaves_first tries_once steps=5");
     stuck.assert("found", "crash_blocks_lock key_left release_fails_job");
@@ -359,6 +383,7 @@ fn stuck_locks_and_a_job_that_fails_at_its_release_are_warnings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exploring_finds_a_hazard_that_no_scenario_aims_at() {
     let tested = Tested::new(&["--explore", "1"], "trusts_errors steps=12");
     assert_eq!(tested.hazard("fails_open")["plan"], serde_json::json!(["refusal acquire#1"]));
@@ -367,8 +392,8 @@ fn exploring_finds_a_hazard_that_no_scenario_aims_at() {
 }
 
 #[test]
-#[ignore = "hundreds of runs; .ci/nightly has it"]
-fn exploring_two_faults_finds_a_mistake_in_an_error_path_and_none_in_a_correct_lock() {
+#[ignore = "hundreds of runs"]
+fn exploring_two_faults_finds_a_mistake_in_an_error_path_and_none_in_a_correct_lock_nightly() {
     // A second copy shows this one without exploring, but only by losing its connection.
     assert_eq!(
         Tested::new(&[], "cleanup_del").hazard("deleted_by_anothers_release")["verdict"],

@@ -19,6 +19,7 @@ fn expect(folder: &Path, line: &str, code: i32, text: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_learned_file_passes_only_once_its_assumptions_are_confirmed() {
     let folder = tempfile::tempdir().unwrap();
     let (folder, file) = (folder.path(), folder.path().join("lock.toml"));
@@ -39,6 +40,7 @@ fn a_learned_file_passes_only_once_its_assumptions_are_confirmed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_no_description_can_state_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     for (job, text) in [

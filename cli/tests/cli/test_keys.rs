@@ -3,7 +3,8 @@
 use crate::test_hazards::Tested;
 
 #[test]
-fn a_key_that_stays_is_reported_if_it_is_a_known_lock_and_else_a_doubt() {
+#[ignore = "slow"]
+fn a_key_that_stays_is_reported_if_it_is_a_known_lock_and_else_a_doubt_nightly() {
     let job = r#"take lock:payer || exit 0; take lock_of_payee; ask INCR paid; release lock:payer"#;
     let check = ["--verify", "true"];
     let guessed = Tested::script(&check, job);
@@ -22,7 +23,8 @@ fn a_key_that_stays_is_reported_if_it_is_a_known_lock_and_else_a_doubt() {
 }
 
 #[test]
-fn each_key_of_a_group_is_denied_up_to_a_limit_that_is_named() {
+#[ignore = "slow"]
+fn each_key_of_a_group_is_denied_up_to_a_limit_that_is_named_nightly() {
     let job = |count, at_denial| {
         format!(
             "all() {{ for n in $(seq {count}); do release lock:$n; done; }}
@@ -36,6 +38,7 @@ fn each_key_of_a_group_is_denied_up_to_a_limit_that_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_result_that_replaces_the_marker_ends_the_lease() {
     let job = r#"take page:7 || exit 0; sleep 0.3
         ask EVAL "redis.call('setex',KEYS[1],900,'html')" 1 page:7; release page:7"#;
@@ -47,13 +50,15 @@ fn a_result_that_replaces_the_marker_ends_the_lease() {
 }
 
 #[test]
-fn a_member_of_a_set_blocks_for_ever_after_a_crash() {
+#[ignore = "slow"]
+fn a_member_of_a_set_blocks_for_ever_after_a_crash_nightly() {
     let tested =
         Tested::script(&[], "ask SADD running import || exit 0; work; ask SREM running import");
     assert_eq!(tested.hazard("no_ttl")["verdict"], "found", "{:#}", tested.json);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_that_deletes_its_lock_at_the_start_does_not_pass() {
     let job = "ask DEL lock:a; take lock:a || exit 0; work; release lock:a";
     let tested = Tested::script(
@@ -65,7 +70,8 @@ fn a_job_that_deletes_its_lock_at_the_start_does_not_pass() {
 }
 
 #[test]
-fn the_plan_of_a_paused_writer_passes_once_the_storage_rejects_old_tokens() {
+#[ignore = "slow"]
+fn the_plan_of_a_paused_writer_passes_once_the_storage_rejects_old_tokens_nightly() {
     let job = |at_rejection| {
         format!(
             r#"until take lock:a; do sleep 0.05; done; ask INCR fence; own=${{reply#:}}

@@ -30,6 +30,7 @@ fn outline(log: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_logs_of_a_stolen_lock_agree_with_each_other_and_with_the_truth() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("plan.toml"), PLAN).unwrap();
@@ -77,6 +78,7 @@ fn the_logs_of_a_stolen_lock_agree_with_each_other_and_with_the_truth() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_request_after_the_release_is_no_trace_of_a_loss_that_a_renewal_has_hidden() {
     let folder = tempfile::tempdir().unwrap();
     let plan =
@@ -96,6 +98,7 @@ fn a_request_after_the_release_is_no_trace_of_a_loss_that_a_renewal_has_hidden()
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_logs_of_two_copies_go_on_until_the_paused_one_has_released() {
     let folder = tempfile::tempdir().unwrap();
     let plan = "version = 2\nhazard = 'works_after_pause'\nnodes = 1\nlock = 'orders:*'\n\

@@ -91,6 +91,7 @@ impl Terminal {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_configured_server_is_asked_about_before_anything_runs() {
     for (answer, code, runs) in [("\n", 2, 0), ("\u{4}", 2, 0), ("Yes\n", 1, 1)] {
         let project = Project::new();
@@ -110,6 +111,7 @@ fn a_configured_server_is_asked_about_before_anything_runs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_is_stopped_while_its_connection_is_asked_about() {
     for (answer, code, runs) in
         [("\n", Some(2), 1), ("y\n", Some(1), 2), ("INT", Some(2), 1), ("KILL", None, 1)]
@@ -128,6 +130,7 @@ fn a_program_is_stopped_while_its_connection_is_asked_about() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ci_and_json_get_no_question() {
     for (options, variable) in [(&["--json"][..], "OTHER"), (&[], "CI")] {
         let project = Project::new();
@@ -138,6 +141,7 @@ fn ci_and_json_get_no_question() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_a_terminal_servers_are_named_at_once_and_in_the_result_unless_they_are_allowed() {
     let project = Project::new();
     let Project { address, .. } = &project;
@@ -177,6 +181,7 @@ fn without_a_terminal_servers_are_named_at_once_and_in_the_result_unless_they_ar
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_port_that_the_program_listens_on_is_its_own() {
     let script = "redis-server --bind 127.0.0.1 --port $LEASEHOLD_PORT --save '' &
         until exec 4<>/dev/tcp/127.0.0.1/$LEASEHOLD_PORT; do sleep 0.05; done; sleep 1";
@@ -185,6 +190,7 @@ fn a_port_that_the_program_listens_on_is_its_own() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_service_on_another_redis_is_ended_when_its_time_is_up() {
     let project = Project::new();
     let script = format!("{}; sleep 30; echo late >>runs", project.connect());
@@ -195,6 +201,7 @@ fn a_service_on_another_redis_is_ended_when_its_time_is_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_and_a_port_in_two_variables_get_one_proxy() {
     let project = Project::new();
     let port = project.server.local_addr().unwrap().port().to_string();
@@ -218,6 +225,7 @@ fn a_host_and_a_port_in_two_variables_get_one_proxy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_allowed_variable_that_does_not_exist_is_named() {
     let project = Project::new();
     let warnings = |value: &str| {

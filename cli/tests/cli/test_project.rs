@@ -37,6 +37,7 @@ fn test(folder: &Path, arguments: &str) -> (i32, Value) {
 const DELETES: &str = "deleted_by_anothers_release";
 
 #[test]
+#[ignore = "slow"]
 fn what_is_allowed_at_one_lock_still_fails_at_another() {
     let folder = project(&format!(
         "[test.jobs]\ncommand = './job get_then_del reports steps=4 silent'\npatience = '500ms'\n\
@@ -57,6 +58,7 @@ fn what_is_allowed_at_one_lock_still_fails_at_another() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_test_replays_its_own_plans_from_anywhere_in_the_repository() {
     let folder = project(
         "junit = 'r.xml'\nhtml = 'r.html'\n[test.old]\ncommand = './job $MISTAKE steps=4 --token hidden1word'\n\
@@ -88,6 +90,7 @@ fn each_test_replays_its_own_plans_from_anywhere_in_the_repository() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn findings_come_in_the_order_of_their_triggers_and_a_plan_without_its_lock_fails() {
     let folder = project("");
     let add = |name, hazard, faults: &[&str]| add_plan(&folder, name, hazard, "orders:*", faults);

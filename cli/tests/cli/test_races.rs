@@ -133,6 +133,7 @@ impl Report {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_write_after_the_release_is_shown_side_by_side_and_replayed_until_it_is_fixed() {
     let project = Project::new();
     let faulty = "lock; load; unlock; store";
@@ -174,6 +175,7 @@ fn a_write_after_the_release_is_shown_side_by_side_and_replayed_until_it_is_fixe
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_page_folds_the_requests_that_the_screen_leaves_out() {
     let project = Project::new();
     let job = "lock; load; unlock; store; for key in {a..j}; do r incr $key; done";
@@ -194,6 +196,7 @@ fn the_page_folds_the_requests_that_the_screen_leaves_out() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pass_counts_its_schedules_and_single_requests_are_still_judged() {
     let report = Project::new().stored("plain_del", &VERIFY, "lock; load; store; r del lock:job");
     report.has("verify_failed", "clean", "").has("deleted_by_anothers_release", "found", "").has(
@@ -212,7 +215,8 @@ fn a_pass_counts_its_schedules_and_single_requests_are_still_judged() {
 }
 
 #[test]
-fn a_race_is_announced_at_once_but_shown_only_once_and_fail_fast_ends_the_test_there() {
+#[ignore = "slow"]
+fn a_race_is_announced_at_once_but_shown_only_once_and_fail_fast_ends_the_test_there_nightly() {
     let project = Project::new();
     let job = "r get session; load; r get settings; lock; store; r del lock:job";
     project.write("job", &format!(". ./functions\n{job}"));
@@ -235,6 +239,7 @@ fn a_race_is_announced_at_once_but_shown_only_once_and_fail_fast_ends_the_test_t
 }
 
 #[test]
+#[ignore = "slow"]
 fn fail_fast_leaves_out_later_tests_and_keeps_the_form_of_the_json() {
     let project = Project::new();
     project.write("job", ". ./functions; load; lock; echo sent$n; store; unlock");
@@ -247,7 +252,8 @@ fn fail_fast_leaves_out_later_tests_and_keeps_the_form_of_the_json() {
 }
 
 #[test]
-fn a_script_may_use_keys_that_it_does_not_name() {
+#[ignore = "slow"]
+fn a_script_may_use_keys_that_it_does_not_name_nightly() {
     let add = |key| format!(r#"r eval "redis.call('incr', '{key}')" 1 unrelated"#);
     let job = format!("lock; r incr runs; {}; {}; unlock", add("debit"), add("credit"));
     // It is denied the lock only after it has compared the two.
@@ -259,6 +265,7 @@ fn a_script_may_use_keys_that_it_does_not_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_race_gets_its_own_remedy() {
     let other = ". ./functions; r set lock:other 1 nx px 9000; load; store; r del lock:other";
     for (name, options, job, remedy) in [
@@ -278,7 +285,8 @@ fn each_race_gets_its_own_remedy() {
 }
 
 #[test]
-fn a_waiter_may_give_up_but_not_go_on() {
+#[ignore = "slow"]
+fn a_waiter_may_give_up_but_not_go_on_nightly() {
     let wait = "wait() { for i in 1 2 3 4 5 6 7 8; do try && return; sleep 0.1; done; false; }";
     let project = Project::new();
     // A waiter that outlasts the patience passes, and its tries are slow on a busy machine.
@@ -293,7 +301,8 @@ fn a_waiter_may_give_up_but_not_go_on() {
 }
 
 #[test]
-fn the_control_lets_each_renewal_and_release_succeed() {
+#[ignore = "slow"]
+fn the_control_lets_each_renewal_and_release_succeed_nightly() {
     // A control that only removed the key would fail this check, and so call it strict enough.
     let owns = r#"test "$(r get lock:job)" = "token-of-$$" || exit 1"#;
     Project::new()
@@ -306,7 +315,8 @@ fn the_control_lets_each_renewal_and_release_succeed() {
 }
 
 #[test]
-fn a_hold_outlasts_a_copy_that_is_busy_for_longer_than_usual() {
+#[ignore = "slow"]
+fn a_hold_outlasts_a_copy_that_is_busy_for_longer_than_usual_nightly() {
     // As under load, the work takes far longer once the write is held. It sends and prints nothing.
     let work = "end=$(($(date +%s%3N) + 1000)); while kill -0 $! 2>&- && test $(date +%s%3N) -lt $end; do :; done";
     let job = format!("lock; load; store & {work}; unlock; wait");
@@ -314,13 +324,15 @@ fn a_hold_outlasts_a_copy_that_is_busy_for_longer_than_usual() {
 }
 
 #[test]
-fn a_thread_whose_read_is_overtaken_by_its_own_job_is_no_timeout() {
+#[ignore = "slow"]
+fn a_thread_whose_read_is_overtaken_by_its_own_job_is_no_timeout_nightly() {
     let send = "if r get draft | grep -q thanks; then r incr count >/dev/null; fi";
     let job = format!("lock; r set draft thanks; {send} & sleep 0.3; r del draft; unlock; wait");
     Project::new().verify(&["--fail-fast"], &job).has("verify_failed", "found", "HELD: GET draft");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_is_replayed_until_the_job_can_be_repeated() {
     let project = Project::new();
     project.write(
@@ -340,6 +352,7 @@ fn a_crash_is_replayed_until_the_job_can_be_repeated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_request_can_fail_after_it_has_run() {
     static CHARGES: AtomicUsize = AtomicUsize::new(0);
     let project = Project::with_mock(|line| match line {
@@ -369,7 +382,8 @@ fn a_request_can_fail_after_it_has_run() {
 }
 
 #[test]
-fn waiters_that_go_on_together_are_shown_in_three_columns() {
+#[ignore = "slow"]
+fn waiters_that_go_on_together_are_shown_in_three_columns_nightly() {
     let project = Project::new();
     let check = [
         "--verify",
@@ -386,7 +400,8 @@ fn waiters_that_go_on_together_are_shown_in_three_columns() {
 }
 
 #[test]
-fn two_locks_in_opposite_orders_are_a_deadlock() {
+#[ignore = "slow"]
+fn two_locks_in_opposite_orders_are_a_deadlock_nightly() {
     let job = |first, second| {
         let take = |key| {
             format!("until r set lock:{key} $$ nx px 600000 | grep -q OK; do sleep 0.05; done")
@@ -401,7 +416,8 @@ fn two_locks_in_opposite_orders_are_a_deadlock() {
 }
 
 #[test]
-fn a_hold_beyond_a_timeout_neither_convicts_nor_acquits() {
+#[ignore = "slow"]
+fn a_hold_beyond_a_timeout_neither_convicts_nor_acquits_nightly() {
     let hangs_up = "timeout 1 redis-cli -u $REDIS_URL get a || exit 1";
     let keeps_connection =
         "s=$(date +%s%3N); r get a; test $(($(date +%s%3N) - s)) -lt 1000 || exit 1";
@@ -413,6 +429,7 @@ fn a_hold_beyond_a_timeout_neither_convicts_nor_acquits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mistyped_key_does_not_pass_beside_a_check() {
     Project::new()
         .verify(&["--key", "lokc:*"], CORRECT)
@@ -420,7 +437,8 @@ fn a_mistyped_key_does_not_pass_beside_a_check() {
 }
 
 #[test]
-fn both_commands_of_a_service_are_held() {
+#[ignore = "slow"]
+fn both_commands_of_a_service_are_held_nightly() {
     let other = ". ./functions; load; lock; store; unlock; exec sleep 60";
     Project::new()
         .verify(&["--for", "1s", "--other", other], &format!("{CORRECT}; exec sleep 60"))
@@ -428,6 +446,7 @@ fn both_commands_of_a_service_are_held() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_text_may_be_printed_once() {
     let once = ["--once", r"charged \d+"];
     let project = Project::new();
@@ -449,7 +468,8 @@ fn a_text_may_be_printed_once() {
 }
 
 #[test]
-fn a_test_without_work_checks_nothing() {
+#[ignore = "slow"]
+fn a_test_without_work_checks_nothing_nightly() {
     for (options, job, reason) in [
         (["--once", "charged"], CORRECT, "--once matches no line"),
         (["--once", "charged"], "lock; echo charged; echo charged; unlock", "--once cannot tell"),
@@ -481,6 +501,7 @@ fn a_test_without_work_checks_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_check_sees_state_logs_and_exit_codes_also_from_the_project_file() {
     let project = Project::new();
     project.write(
@@ -498,6 +519,7 @@ verify = 'echo $LEASEHOLD_EXITS $(cat $LEASEHOLD_LOGS/*.out) end; false'
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_to_a_mock_are_held_and_shown_without_their_secrets() {
     let project = Project::with_mock(|_| b"OK\n");
     let job = r"r get a; n=$(cat $LEASEHOLD_STATE/n); exec 3<>/dev/tcp/${PAY/://}
@@ -512,6 +534,7 @@ fn requests_to_a_mock_are_held_and_shown_without_their_secrets() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn it_does_not_matter_which_side_ends_a_tls_connection_first() {
     let project = Project::with_mock(|line| {
         if line.ends_with("soon") { b"\x17\x03\x03\0\x13close_notify______\n" } else { b"" }
@@ -524,6 +547,7 @@ fn it_does_not_matter_which_side_ends_a_tls_connection_first() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn a_web_server_in_one_instance_is_started_once_and_must_overlap_its_requests() {
     let project = Project::new();
     project.write("handler", ". ./functions; load; lock; store; unlock");
@@ -552,6 +576,7 @@ kind(('127.0.0.1', int(os.environ['LEASEHOLD_PORT'])), lambda *_: os.system('bas
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_broken_option_is_an_error() {
     for (options, error) in [
         (&["--setup", "echo no such table; exit 3"][..], "| no such table"),
@@ -578,6 +603,7 @@ fn a_broken_option_is_an_error() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ctrl_c_ends_the_users_commands() {
     for option in ["--setup", "--verify", "--serve"] {
         let project = Project::new();
@@ -592,7 +618,8 @@ fn ctrl_c_ends_the_users_commands() {
 }
 
 #[test]
-fn without_options_a_read_before_the_lock_is_a_warning() {
+#[ignore = "slow"]
+fn without_options_a_read_before_the_lock_is_a_warning_nightly() {
     for (job, verdict) in [
         ("load; lock; store; unlock", "found"),
         ("r hget h a; lock; r hset h a $$; unlock", "found"),
@@ -606,7 +633,8 @@ fn without_options_a_read_before_the_lock_is_a_warning() {
 }
 
 #[test]
-fn without_options_check_then_set_has_two_holders() {
+#[ignore = "slow"]
+fn without_options_check_then_set_has_two_holders_nightly() {
     let work = "for step in $(seq 15); do echo step $step; sleep 0.1; done";
     let project = Project::new();
     let job = format!(
@@ -619,7 +647,8 @@ fn without_options_check_then_set_has_two_holders() {
 }
 
 #[test]
-fn a_waiter_that_subscribes_too_late_misses_the_release() {
+#[ignore = "slow"]
+fn a_waiter_that_subscribes_too_late_misses_the_release_nightly() {
     let job = |after_subscription: &str| {
         format!(
             r#"if ! try; then
@@ -640,7 +669,8 @@ fn a_waiter_that_subscribes_too_late_misses_the_release() {
 }
 
 #[test]
-fn a_pass_is_short_and_keeps_its_own_gaps_in_view() {
+#[ignore = "slow"]
+fn a_pass_is_short_and_keeps_its_own_gaps_in_view_nightly() {
     let text = Project::new().run(&VERIFY, &format!("TTL=9000; {CORRECT}")).stdout;
     let lines = Vec::from_iter(
         text.lines().filter(|it| !it.starts_with("warning") && !it.starts_with("  ")),
@@ -651,4 +681,11 @@ fn a_pass_is_short_and_keeps_its_own_gaps_in_view() {
     );
     assert!(text.contains("still waited after") && !text.contains("equivalent"), "{text}");
     assert!(text.ends_with("ok: your check passed while messages to Redis were held\n"), "{text}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn three_correct_copies_pass() {
+    let verify = r#"test "$(redis-cli -u "$REDIS_URL" get count)" = 3"#;
+    Project::new().test(&["--verify", verify, "--copies", "3"], CORRECT).says(0, "Passed");
 }

@@ -10,6 +10,7 @@ fn assert_found(tested: &Tested, name: &str, severity: &str, reason: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_that_hangs_after_an_error_is_shown_with_what_it_still_sends() {
     let job = "until take lock:a; do
             [[ $reply == -* ]] && while true; do ask INCR beats; sleep 0.5; done; sleep 0.1
@@ -18,7 +19,8 @@ fn a_job_that_hangs_after_an_error_is_shown_with_what_it_still_sends() {
 }
 
 #[test]
-fn a_renewer_that_outlives_an_error_of_the_work_is_found() {
+#[ignore = "slow"]
+fn a_renewer_that_outlives_an_error_of_the_work_is_found_nightly() {
     let job = r#"redis() { redis-cli -h "$REDIS_HOST" -p "$REDIS_PORT" "$@" 2>/dev/null; }
         renew="return redis.call('get',KEYS[1]) == ARGV[1] and redis.call('pexpire',KEYS[1],5000) or 0"
         ask SET lock:a $token NX PX 5000 || exit 0
@@ -31,6 +33,7 @@ fn a_renewer_that_outlives_an_error_of_the_work_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn copies_that_block_each_other_at_redis_are_deadlocked() {
     let job = "pop() { ask SETNX $1:exists 1 || { ask BLPOP $1 0; for _ in 1 2 3 4; do read -r _ <&3; done; }; }
         pop gate; pop doc; ask LPUSH gate 1; sleep 0.1; pop gate; ask LPUSH doc 1; ask LPUSH gate 1";
@@ -39,6 +42,7 @@ fn copies_that_block_each_other_at_redis_are_deadlocked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_that_locks_out_the_next_run_is_found() {
     let overwrites = "take counter || exit 1; ask SET counter 7 EX 600; release counter";
     assert_found(
@@ -52,6 +56,7 @@ fn a_key_that_locks_out_the_next_run_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_error_reply_names_the_cause_of_a_failed_run_unless_a_retry_has_worked() {
     // The digest is that of `return 1`.
     let by_digest = "ask EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 lock:a";
@@ -62,7 +67,8 @@ fn an_error_reply_names_the_cause_of_a_failed_run_unless_a_retry_has_worked() {
 }
 
 #[test]
-fn work_that_outlasts_an_unreleased_key_is_not_blamed_on_clocks() {
+#[ignore = "slow"]
+fn work_that_outlasts_an_unreleased_key_is_not_blamed_on_clocks_nightly() {
     let job = "until take site; do sleep 0.1; done; work; work; work; work";
     let tested =
         Tested::script(&["--fail-fast", "--allow", "works_after_pause,works_after_expiry"], job);
@@ -70,6 +76,7 @@ fn work_that_outlasts_an_unreleased_key_is_not_blamed_on_clocks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rival_has_a_token_in_place_of_a_placeholder() {
     let job = r#"swap="return redis.call('get',KEYS[1]) == '0' and redis.call('set',KEYS[1],ARGV[1],'EX',300)"
         ask SET lock:a 0 NX EX 300; ask EVAL "$swap" 1 lock:a $token || exit 0

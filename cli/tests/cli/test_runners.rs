@@ -76,14 +76,15 @@ impl Suite {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_complaint_that_a_runner_may_have_kept_is_not_clean() {
     let runner = "$JOB | grep --line-buffered -v taken; echo '== 1 passed in 2.4s =='";
     Suite::new(&[], "true").assert_is_hidden(runner, "--log-cli-level");
 }
 
 #[test]
-#[ignore = "installs pytest; .ci/nightly has it"]
-fn pytest_passes_logging_on() {
+#[ignore = "installs pytest"]
+fn pytest_passes_logging_on_nightly() {
     let set_up = "python3 -m venv .env && .env/bin/pip install 'pytest==9.*' 'pytest-xdist==3.*'";
     let suite = Suite::new(&[("test_job.py", PYTHON)], set_up);
     suite.assert_is_live(".env/bin/pytest -q -n auto");
@@ -92,8 +93,8 @@ fn pytest_passes_logging_on() {
 }
 
 #[test]
-#[ignore = "installs Jest and Vitest; .ci/nightly has it"]
-fn jest_and_vitest_pass_the_console_of_two_files_on() {
+#[ignore = "installs Jest and Vitest"]
+fn jest_and_vitest_pass_the_console_of_two_files_on_nightly() {
     let files = [
         ("job.test.js", JAVASCRIPT),
         ("other.test.js", "test('other', () => {});"),
@@ -109,8 +110,8 @@ fn jest_and_vitest_pass_the_console_of_two_files_on() {
 }
 
 #[test]
-#[ignore = "builds Go's library; .ci/nightly has it"]
-fn go_passes_the_log_of_two_packages_on() {
+#[ignore = "builds Go's library"]
+fn go_passes_the_log_of_two_packages_on_nightly() {
     let files = [("go.mod", "module jobs\n"), ("a/a_test.go", "package a\n"), ("b/b_test.go", GO)];
     let suite = Suite::new(&files, "go test -c ./b");
     suite.assert_is_live("go test ./...");

@@ -13,6 +13,7 @@ for step in 1 2 3 4; do echo "paid $step with $PAY_TOKEN at a bank whose name is
 $cli DEL $key > /dev/null; true --api-key 'hidden in script'"#;
 
 #[test]
+#[ignore = "slow"]
 fn no_report_has_a_secret_and_the_plan_still_replays() {
     let folder = tempfile::tempdir().unwrap();
     let test = |options: &[&str]| -> Ended {

@@ -26,6 +26,7 @@ fn test_script(options: &[&str], plan: Option<(&str, &str)>, script: &str) -> En
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_correct_worker_passes_whatever_its_framework_stores() {
     let tested = Tested::new(&["--for", "3s"], "serves framework json no_renewal steps=12");
     tested.assert("found", "");
@@ -40,7 +41,8 @@ fn a_correct_worker_passes_whatever_its_framework_stores() {
 }
 
 #[test]
-fn a_leader_is_watched_for_a_whole_ttl_and_findings_are_shown_at_once() {
+#[ignore = "slow"]
+fn a_leader_is_watched_for_a_whole_ttl_and_findings_are_shown_at_once_nightly() {
     let script = format!("exec {} deaf ttl=6000 steps=9999", crate::test_hazards::homemade());
     let ended = test_script(&["--for", "1s"], None, &script);
     for text in ["FAILED: 4 hazards found", "[never_recovers]", "no release was seen", "--for 1s"] {
@@ -52,6 +54,7 @@ fn a_leader_is_watched_for_a_whole_ttl_and_findings_are_shown_at_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_release_of_a_leader_is_tested_at_its_shutdown() {
     let own = r#"eval "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1])" 1 leader id$$"#;
     for (release, code) in [("del leader", 1), (own, 0)] {
@@ -71,7 +74,8 @@ fn the_release_of_a_leader_is_tested_at_its_shutdown() {
 }
 
 #[test]
-fn what_every_instance_of_a_silent_leader_prints_and_writes_is_no_work() {
+#[ignore = "slow"]
+fn what_every_instance_of_a_silent_leader_prints_and_writes_is_no_work_nightly() {
     let script = "while true; do
         if [ $leads ]; then ask pexpire leader 9000; else ask set leader $$ nx px 9000 && leads=yes; fi
         echo polling; ask set heartbeat:$$ up; sleep 0.2; done";
@@ -83,7 +87,8 @@ fn what_every_instance_of_a_silent_leader_prints_and_writes_is_no_work() {
 }
 
 #[test]
-fn the_slow_second_job_of_a_leader_is_work_too() {
+#[ignore = "slow"]
+fn the_slow_second_job_of_a_leader_is_work_too_nightly() {
     let script = "until ask set leader $$ nx px 2000; do sleep 0.1; done
         while sleep 0.7; do echo billing; done &
         while ask set leader $$ xx px 2000; do for row in 1 2 3 4 5; do echo row $row; sleep 0.1; done; done; wait";
@@ -93,7 +98,8 @@ fn the_slow_second_job_of_a_leader_is_work_too() {
 }
 
 #[test]
-fn without_a_known_key_only_the_same_job_overlaps() {
+#[ignore = "slow"]
+fn without_a_known_key_only_the_same_job_overlaps_nightly() {
     let service = "serves zset no_renewal deaf steps=15";
     Tested::new(&["--for", "2s"], &format!("{service} framework"))
         .assert("found", "works_after_pause");
@@ -104,6 +110,7 @@ fn without_a_known_key_only_the_same_job_overlaps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_that_outlasts_an_unknown_lease_has_two_holders() {
     let tested = Tested::new(&["--for", "4s"], "serves zset no_renewal deaf steps=32");
     assert_eq!(
@@ -115,7 +122,8 @@ fn a_job_that_outlasts_an_unknown_lease_has_two_holders() {
 }
 
 #[test]
-fn data_is_not_accused_and_the_refusal_says_what_was_seen() {
+#[ignore = "slow"]
+fn data_is_not_accused_and_the_refusal_says_what_was_seen_nightly() {
     let steps = "for row in $(seq 15); do echo row $row; sleep 0.1; done";
     let cache = format!("ask set report 1 nx px 2000; {steps}; ask del report");
     // The first instance takes every job.
@@ -148,6 +156,7 @@ fn data_is_not_accused_and_the_refusal_says_what_was_seen() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_whose_errors_are_allowed_passes_without_proof_of_its_lock() {
     let script = "ask set report 1 nx px 500 && ask del report; true";
     let ended = test_script(&["--allow", "deleted_by_anothers_release", "--verbose"], None, script);
@@ -155,6 +164,7 @@ fn a_job_whose_errors_are_allowed_passes_without_proof_of_its_lock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mistyped_key_is_refused_although_copies_could_test_the_lock() {
     let script = "until ask set report 1 nx px 60000; do sleep 0.1; done
         for row in $(seq 12); do echo row $row; sleep 0.1; done; ask del report";
@@ -163,12 +173,14 @@ fn a_mistyped_key_is_refused_although_copies_could_test_the_lock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn binary_output_is_no_line() {
     let ended = test_script(&[], None, r"printf 'gzip\001\377\nGr\366sse\n'; exit 1");
     assert!(ended.stdout.contains("| Gr") && !ended.stdout.contains("gzip"), "{ended:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_work_the_first_line_says_what_was_not_checked_and_the_next_what_to_add() {
     let folder = tempfile::tempdir().unwrap();
     let (code, text) =
@@ -182,7 +194,8 @@ fn without_work_the_first_line_says_what_was_not_checked_and_the_next_what_to_ad
 }
 
 #[test]
-fn jobs_that_re_enter_a_leaked_lock_do_not_hide_it() {
+#[ignore = "slow"]
+fn jobs_that_re_enter_a_leaked_lock_do_not_hide_it_nightly() {
     let plan = ("renewer_never_stops", "overdue acquire#1");
     let functions = r#"
         enter() { timeout 1 redis-cli -u $REDIS_URL eval "

@@ -76,6 +76,7 @@ fn only_keys_that_were_named_conditionally_are_probed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_blocked_command_ends_with_its_connection_and_so_does_what_waits_behind_it() {
     let proxy = Proxy::start();
     for behind in ["", "SETNX lock 1\n"] {
@@ -104,6 +105,7 @@ fn replies_can_be_turned_off_also_for_locks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reply_that_looks_like_a_published_message_is_a_reply() {
     let proxy = Proxy::start();
     for start in ["HELLO 3\nSUBSCRIBE c", "SUBSCRIBE c\nUNSUBSCRIBE"] {
@@ -119,6 +121,7 @@ fn a_reply_that_the_proxy_cannot_read_passes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_request_beyond_the_limits_of_a_server_is_refused_before_it_is_complete() {
     let proxy = Proxy::start();
     for start in ["*2\r\n$4\r\nECHO\r\n$600000000\r\n", &"x".repeat((64 << 10) + 1)] {
@@ -135,6 +138,7 @@ fn the_proxy_survives_a_program_that_kills_all_other_clients() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn monitor_is_spared_a_large_value_and_is_back_before_the_next_lock() {
     let value = "x".repeat(1_000_000);
     let set = format!("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1000000\r\n{value}\r\n");
@@ -143,7 +147,8 @@ fn monitor_is_spared_a_large_value_and_is_back_before_the_next_lock() {
 }
 
 #[test]
-fn without_a_known_lock_a_partition_also_silences_a_command_that_blocks() {
+#[ignore = "slow"]
+fn without_a_known_lock_a_partition_also_silences_a_command_that_blocks_nightly() {
     let folder = tempfile::tempdir().unwrap();
     let plan = "version = 2\nhazard = 'two_holders'\nnodes = 1\nlock = ''\ncopies = 2\nfaults = ['partition work#3']";
     fs::write(folder.path().join("plan.toml"), plan).unwrap();

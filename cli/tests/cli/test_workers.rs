@@ -70,7 +70,8 @@ fn assert_says(ended: &Ended, code: i32, texts: &[&str]) {
 }
 
 #[test]
-fn a_worker_starts_once_and_its_output_is_checked() {
+#[ignore = "slow"]
+fn a_worker_starts_once_and_its_output_is_checked_nightly() {
     let project = Project::new(FAULTY);
     let verify = ["--verify", "grep -q charged $LEASEHOLD_LOGS/worker.log"];
     let ended = project
@@ -82,6 +83,7 @@ fn a_worker_starts_once_and_its_output_is_checked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_correct_worker_of_the_project_file_is_not_accused() {
     let project = Project::new(CORRECT);
     let file = "version = 1\n[test.a]\ncommand = 'false'\nworker = 'bash worker'\nonce = 'charged'";
@@ -91,7 +93,8 @@ fn a_correct_worker_of_the_project_file_is_not_accused() {
 }
 
 #[test]
-fn each_job_goes_to_a_worker_of_its_own_although_the_other_is_blocked_for_one() {
+#[ignore = "slow"]
+fn each_job_goes_to_a_worker_of_its_own_although_the_other_is_blocked_for_one_nightly() {
     let project = Project::new(CORRECT);
     project.script("worker", "export OWN=:${TMPDIR: -1}; work & work & work");
     let ended = project.test(&[&WORKER, &ONCE, &["--fail-fast"]], "queue; await");
@@ -103,7 +106,8 @@ fn each_job_goes_to_a_worker_of_its_own_although_the_other_is_blocked_for_one() 
 }
 
 #[test]
-fn each_copy_has_its_own_server_and_the_log_has_the_output_of_both() {
+#[ignore = "slow"]
+fn each_copy_has_its_own_server_and_the_log_has_the_output_of_both_nightly() {
     let project = Project::new(&format!("echo served by $LEASEHOLD_PORT >&2; {CORRECT}"));
     let verify = "test $(grep 'served by' $LEASEHOLD_LOGS/server.log | sort -u | wc -l) = 1";
     let ended = project.test(&[&SERVE, &["--verify", verify]], "get 'bash job'");
@@ -111,7 +115,8 @@ fn each_copy_has_its_own_server_and_the_log_has_the_output_of_both() {
 }
 
 #[test]
-fn a_second_instance_that_cannot_start_leaves_a_partial_result() {
+#[ignore = "slow"]
+fn a_second_instance_that_cannot_start_leaves_a_partial_result_nightly() {
     let project = Project::new(CORRECT);
     let serve = [
         "--serve",
@@ -129,7 +134,8 @@ fn a_second_instance_that_cannot_start_leaves_a_partial_result() {
 }
 
 #[test]
-fn a_crash_kills_the_server_or_worker_and_starts_it_again() {
+#[ignore = "slow"]
+fn a_crash_kills_the_server_or_worker_and_starts_it_again_nightly() {
     let verify = ["--verify", "test $(redis-cli -u $REDIS_URL get charges) = 1"];
     let options = ["--crash", "--instances", "1", "--fail-fast"];
     for (daemon, client) in [(SERVE, "get 'bash job'"), (WORKER, "queue; await")] {
@@ -141,7 +147,8 @@ fn a_crash_kills_the_server_or_worker_and_starts_it_again() {
 }
 
 #[test]
-fn a_key_of_a_server_gives_an_error_only_if_it_is_named_or_has_kept_a_copy_out() {
+#[ignore = "slow"]
+fn a_key_of_a_server_gives_an_error_only_if_it_is_named_or_has_kept_a_copy_out_nightly() {
     let project = Project::new("lock; load; pay; r del lock:job");
     let test = |options: &[&str]| project.test(&[&SERVE, options], "get 'bash job'");
     assert_says(&test(&[]), 0, &["[deleted_by_anothers_release]", "name it with --key"]);
@@ -154,6 +161,7 @@ fn a_key_of_a_server_gives_an_error_only_if_it_is_named_or_has_kept_a_copy_out()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_server_with_one_token_for_all_its_leases_is_not_accused_by_its_own_key() {
     let project = Project::new(&format!("PROCESS=$LEASEHOLD_PORT; {CORRECT}"));
     let ended = project.test(&[&SERVE, &["--key", "lock:job"]], "get 'bash job'");
@@ -161,12 +169,14 @@ fn a_server_with_one_token_for_all_its_leases_is_not_accused_by_its_own_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_web_server_queues_jobs_for_a_worker() {
     let ended = Project::new(FAULTY).test(&[&SERVE, &WORKER, &ONCE], "get 'queue; await'");
     assert_says(&ended, 1, &["[ran_twice]"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_that_does_not_wait_for_its_job_is_not_judged() {
     // An early check would accuse this job, and so would a run that ends during its lease.
     let project = Project::new("lock; load; sleep 4; pay; unlock");
@@ -182,7 +192,8 @@ fn a_command_that_does_not_wait_for_its_job_is_not_judged() {
 }
 
 #[test]
-fn a_job_that_its_copy_has_given_up_on_does_not_reach_the_next_run() {
+#[ignore = "slow"]
+fn a_job_that_its_copy_has_given_up_on_does_not_reach_the_next_run_nightly() {
     let slow = "if rm slow 2>&-; then echo began >>job.log; sleep 3; echo ended >>job.log; fi";
     let project = Project::new(&format!("{slow}; {CORRECT}"));
     // The second copy gives up, once in the whole test.
@@ -193,6 +204,7 @@ fn a_job_that_its_copy_has_given_up_on_does_not_reach_the_next_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_broken_worker_is_an_error() {
     let project = Project::new(CORRECT);
     project.script("dies", "r brpop jobs 0; echo out of memory; exit 5");
@@ -207,7 +219,8 @@ fn a_broken_worker_is_an_error() {
 }
 
 #[test]
-fn setup_may_fail_only_before_the_start() {
+#[ignore = "slow"]
+fn setup_may_fail_only_before_the_start_nightly() {
     let project = Project::new(FAULTY);
     project.script("setup", "get 'r del paid'");
     let ended = project.test(&[&SERVE, &ONCE, &["--setup", "bash setup"]], "get 'bash job'");
@@ -221,6 +234,7 @@ fn setup_may_fail_only_before_the_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_an_allowed_stranger_on_the_port_gets_a_connection() {
     for allowed in [&[][..], &["--allow-server", "localhost"]] {
         let project = Project::new("");
@@ -240,13 +254,15 @@ fn only_an_allowed_stranger_on_the_port_gets_a_connection() {
 }
 
 #[test]
-fn a_server_that_is_still_starting_gets_more_than_a_minute() {
+#[ignore = "slow"]
+fn a_server_that_is_still_starting_gets_more_than_a_minute_nightly() {
     let serve = "for step in $(seq 62); do echo migration $step; sleep 1; done; exit 7";
     let ended = Project::new("").test(&[&["--serve", serve]], "");
     assert_says(&ended, 2, &["--serve ended with exit code 7"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failed_command_is_quoted_line_by_line() {
     let project = Project::new("");
     project.script(

@@ -103,6 +103,7 @@ fn replay_all(traces: &BTreeMap<PathBuf, Trace>, check: impl Fn(&Path, &ServerRe
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn real_servers_confirm_counterexamples_and_seeds() {
     let reports = root().join("reports");
     let mut traces_in_reports = traces(&reports.join("counterexamples"));
@@ -118,6 +119,7 @@ fn real_servers_confirm_counterexamples_and_seeds() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn real_servers_confirm_the_scenarios() {
     let scenarios = traces(&root().join("tests/scenarios"));
     assert!(scenarios.len() > 20, "{}", scenarios.len());
@@ -136,6 +138,7 @@ fn real_servers_confirm_the_scenarios() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn real_servers_refute_only_mutants_of_scripts() {
     let mutants = traces(&root().join("reports/mutants"));
     let name = |path: &Path| path.file_stem().unwrap().to_str().unwrap().to_owned();
@@ -159,7 +162,8 @@ fn real_servers_refute_only_mutants_of_scripts() {
 }
 
 #[test]
-fn real_servers_confirm_random_seeds() {
+#[ignore = "needs other programs"]
+fn real_servers_confirm_random_seeds_nightly() {
     let mut seeds = BTreeMap::new();
     for profile in Profile::all() {
         for lifecycle in [Lifecycle::Joined, Lifecycle::Detached] {
@@ -176,6 +180,7 @@ fn real_servers_confirm_random_seeds() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn violations_happen_if_and_only_if_they_are_expected() {
     for program in programs() {
         let holder = vec![binary().into(), "worker".into(), "holder".into()];
@@ -204,7 +209,8 @@ fn printed(output: &Output) -> String {
 }
 
 #[test]
-fn the_committed_report_is_up_to_date() {
+#[ignore = "needs other programs"]
+fn the_committed_report_is_up_to_date_nightly() {
     let folder = tempfile::tempdir().unwrap();
     let output = validate(&["--write", folder.path().to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
@@ -287,6 +293,7 @@ fn a_missing_server_is_reported_with_the_command_that_installs_it() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn ctrl_c_keeps_the_results_so_far() {
     leasehold_tests::lengthening(500, |run_ms| {
         let folder = tempfile::tempdir().unwrap();
@@ -319,6 +326,7 @@ fn no_trace_is_missing_from_the_built_in_ones() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn installed_it_replays_the_built_in_traces() {
     let folder = tempfile::tempdir().unwrap();
     // Other projects have such a directory, too.
@@ -356,6 +364,7 @@ fn replay_with(folder: &Path, server: &str, variable: &str, value: &str) -> Ende
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn installed_it_runs_no_server_from_the_build_directory() {
     if is_installed(Program::Valkey) {
         let ended = replay_with(&root(), "valkey", "PATH", "/nowhere");

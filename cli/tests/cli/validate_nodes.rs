@@ -72,6 +72,7 @@ fn scenario(name: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn three_new_servers_pass_as_the_manual_shows() {
     let servers = servers(3);
     let urls = urls(&servers);
@@ -88,6 +89,7 @@ fn three_new_servers_pass_as_the_manual_shows() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn every_server_program_passes_and_every_trace_is_accounted_for() {
     let mut prefixes = BTreeSet::new();
     for program in programs() {
@@ -105,6 +107,7 @@ fn every_server_program_passes_and_every_trace_is_accounted_for() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn other_clients_and_their_data_are_left_alone() {
     let server = Server::start();
     run(&server, "MSET lock theirs leasehold-validate:other theirs");
@@ -170,6 +173,7 @@ fn replace(words: &mut [String], old: &str, new: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_server_that_grants_a_taken_key_fails() {
     let expected = [
         "only a free key is granted",
@@ -181,6 +185,7 @@ fn a_server_that_grants_a_taken_key_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_server_that_ignores_ttls_fails() {
     let expected =
         ["a new key lives for its TTL", "the lock of a dead holder is free after its TTL"];
@@ -193,6 +198,7 @@ fn a_server_that_ignores_ttls_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_server_that_only_pretends_to_renew_fails() {
     let expected = [
         "only the holder renews",
@@ -204,6 +210,7 @@ fn a_server_that_only_pretends_to_renew_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_server_that_compares_no_tokens_fails() {
     let defect = |words: &mut Vec<String>| {
         replace(words, "v==ARGV[1]", "true");
@@ -219,6 +226,7 @@ fn a_server_that_compares_no_tokens_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_server_with_a_fast_clock_fails() {
     let server = Server::start_with_clock(Program::Redis, &[]);
     done(server.clock().run(900_000));
@@ -226,6 +234,7 @@ fn a_server_with_a_fast_clock_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_majority_does_not_hide_a_bad_server() {
     let servers = servers(3);
     let relay = Relay::start(&servers[1], ignore_nx);
@@ -250,6 +259,7 @@ fn a_failed_connection_is_no_pass_and_the_keys_are_removed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_that_cannot_be_removed_are_reported() {
     let server = Server::start();
     run(&server, "ACL SETUSER default -@write +set +pexpire");
@@ -259,6 +269,7 @@ fn keys_that_cannot_be_removed_are_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn signals_stop_the_run_and_the_keys_are_removed() {
     // While commands are compared, and while a real client acquires a lock.
     for (name, key) in [("INT", ":2"), ("INT", ":lock-0"), ("TERM", ":lock-0")] {
@@ -282,6 +293,7 @@ fn signals_stop_the_run_and_the_keys_are_removed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn given_traces_pass_only_if_one_was_replayed() {
     let server = Server::start();
     let crash = scenario("loss-node-down");
@@ -292,6 +304,7 @@ fn given_traces_pass_only_if_one_was_replayed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn passwords_and_databases_are_used() {
     let (server, port) = on_port(&[]);
     run(&server, &format!("ACL SETUSER app on >{SECRET} ~* +@all"));
@@ -314,6 +327,7 @@ fn passwords_and_databases_are_used() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn the_least_permissions_are_enough() {
     for program in programs() {
         let server = Server::start_program(program);
@@ -335,6 +349,7 @@ fn the_least_permissions_are_enough() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tls_needs_a_trusted_certificate() {
     let [tls, other] = [false; 2].map(TlsServer::start);
     let trusting = |trusted: &TlsServer| {
@@ -347,6 +362,7 @@ fn tls_needs_a_trusted_certificate() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sentinels_lead_to_their_primary() {
     let (primary, primary_port) = on_port(&[]);
     let (sentinel, port) = on_port(&["--sentinel"]);
@@ -358,6 +374,7 @@ fn sentinels_lead_to_their_primary() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_shard_of_a_cluster_is_tested() {
     let shards = ["0 99", "100 16383"].map(|slots| {
         let (server, port) = on_port(&["--cluster-enabled", "yes"]);

@@ -53,7 +53,8 @@ fn descriptions() -> impl Strategy<Value = String> {
 }
 
 #[test]
-fn replay_and_sim_give_each_seed_the_same_failures_and_severities() {
+#[ignore = "slow"]
+fn replay_and_sim_give_each_seed_the_same_failures_and_severities_nightly() {
     let rng_seed = RngSeed::Fixed(158);
     let config = Config { cases: 150, rng_seed, failure_persistence: None, ..Config::default() };
     let severities = RefCell::new(BTreeSet::new());
@@ -78,6 +79,7 @@ fn replay_and_sim_give_each_seed_the_same_failures_and_severities() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failing_seed_fits_a_screen_and_passes_after_the_fix() {
     let folder = Folder::with("lock.toml", RACY);
     let result = folder.json("sim lock.toml --junit sim.xml", 1);
@@ -120,7 +122,8 @@ fn a_description_says_what_the_failure_of_a_trace_means() {
 }
 
 #[test]
-fn our_own_library_gets_rough_seeds_too() {
+#[ignore = "slow"]
+fn our_own_library_gets_rough_seeds_too_nightly() {
     let folder = Folder::with("lock.toml", safe(Library::Leasehold).replace("at_expiry", "never"));
     for seeds in ["0..1000", "1000..2000"] {
         folder.expect(&format!("sim lock.toml --seeds {seeds}"), 1, "[works_after_expiry]");
@@ -129,6 +132,7 @@ fn our_own_library_gets_rough_seeds_too() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_mistake_is_one_error() {
     let text = safe(Library::Custom).replace("release = 'compare'", "release = 'del'");
     let output = Folder::with("lock.toml", text).run("sim lock.toml", 1);
@@ -155,7 +159,8 @@ mod on_real_redis {
     }
 
     #[test]
-    fn every_command_of_a_home_made_lock_is_repeated() {
+    #[ignore = "slow"]
+    fn every_command_of_a_home_made_lock_is_repeated_nightly() {
         let server = leasehold_tests::Server::start();
         for (options, failure) in [
             ("token = 'unique', release = 'get_then_del', renewal = 'compare'", "two_holders"),

@@ -172,6 +172,7 @@ fn scripts_have_the_replies_of_redis() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_endless_script_is_ended() {
     for script in ["while true do end", "while true do pcall(function() while true do end end) end"]
     {

@@ -1,7 +1,7 @@
 //! A ticket shop that is written for production, with a `ConnectionManager`, a pool, a sorted set and
 //! scripts. The tests only give it another URL and another lock client. Seeds find its three mistakes,
 //! and the fixed shop passes both under seeds and on a real Redis server:
-//! `cargo test -p leasehold-examples --test shop -- --nocapture`.
+//! `cargo test -p leasehold-examples --test shop -- --include-ignored --nocapture`.
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
@@ -86,13 +86,15 @@ fn assert_found(seeds: fn() -> Seeds, config: Config, expected: [&str; 2]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_check_before_the_lock_sells_a_seat_twice() {
     let config = Config { check_before_lock: true, ..Config::default() };
     assert_found(|| Seeds::new(0..1_000), config, ["sold twice", "gets the lock shop:lock:a1"]);
 }
 
 #[test]
-fn a_retry_after_a_timeout_credits_a_deposit_twice() {
+#[ignore = "slow"]
+fn a_retry_after_a_timeout_credits_a_deposit_twice_nightly() {
     let config = Config { blind_retry: true, ..Config::default() };
     assert_found(
         || Seeds::new(0..1_000),
@@ -103,6 +105,7 @@ fn a_retry_after_a_timeout_credits_a_deposit_twice() {
 
 /// A timeout can lose the credit too, so the faults that cause one are switched off.
 #[test]
+#[ignore = "slow"]
 fn a_crash_after_the_debit_loses_the_credit() {
     let seeds = || Seeds::new(0..1_000).without(FaultKind::SlowData).without(FaultKind::Pause);
     let config = Config { split_transfer: true, ..Config::default() };
@@ -110,13 +113,14 @@ fn a_crash_after_the_debit_loses_the_credit() {
 }
 
 #[test]
-fn the_fixed_shop_keeps_its_books() {
+#[ignore = "slow"]
+fn the_fixed_shop_keeps_its_books_nightly() {
     run_shops(Seeds::new(0..200), Config::default());
 }
 
 #[test]
 #[ignore = "takes minutes"]
-fn the_fixed_shop_keeps_its_books_in_many_seeds() {
+fn the_fixed_shop_keeps_its_books_in_many_seeds_nightly() {
     run_shops(Seeds::new(0..10_000), Config::default());
 }
 

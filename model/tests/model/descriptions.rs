@@ -35,7 +35,8 @@ fn errors(text: &str) -> String {
 }
 
 #[test]
-fn the_search_tells_lifecycles_that_work_from_those_that_do_not() {
+#[ignore = "slow"]
+fn the_search_tells_lifecycles_that_work_from_those_that_do_not_nightly() {
     let guarded = "take_mutex check_flag extend drop_mutex";
     for (renewer, stop, expected) in [
         ("extend", "cancel release", "no stray message"),
@@ -86,6 +87,7 @@ fn a_limit_of_the_library_does_not_hide_the_same_harm_by_the_lifecycle() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn options_and_faults_change_the_verdict() {
     let two_holders = TWO_HOLDERS;
     for (field, expected) in [
@@ -152,6 +154,7 @@ fn a_function_that_runs_the_work_decides_when_it_ends() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn further_tries_do_harm_only_if_a_clean_up_can_overtake_them() {
     let careful = format!("nodes = 1\n{WAIT}lifecycle.work_ends = 'at_expiry'\n");
     for (lock, expected) in [

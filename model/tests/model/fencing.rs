@@ -7,7 +7,8 @@ use leasehold_world::{Scope, replay};
 const CONTROL: Control<'_> = Control { threads: 2, progress: &|_| true, cross_check_up_to: 0 };
 
 #[test]
-fn every_step_of_fencing_is_necessary() {
+#[ignore = "slow"]
+fn every_step_of_fencing_is_necessary_nightly() {
     for (losses, defect) in [
         (0, Defect::UsedAtOnce),
         (0, Defect::NotStored),

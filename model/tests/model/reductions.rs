@@ -78,6 +78,7 @@ fn after_invisible_steps<const N: usize, const C: usize>(
 }
 
 #[test]
+#[ignore = "slow"]
 fn reductions_keep_the_verdicts_of_every_lifecycle_extend_and_transport() {
     for lifecycle in Lifecycle::ALL {
         for extend in [Extend::Touch, Extend::TouchOrSet] {
@@ -89,7 +90,8 @@ fn reductions_keep_the_verdicts_of_every_lifecycle_extend_and_transport() {
 }
 
 #[test]
-fn reductions_keep_the_verdicts_of_every_mutant_and_fault() {
+#[ignore = "slow"]
+fn reductions_keep_the_verdicts_of_every_mutant_and_fault_nightly() {
     for mutant in Mutant::all() {
         for transport in [Transport::Fifo, Transport::Pooled] {
             let mut settings = small(Lifecycle::Joined, Extend::Touch, transport);
@@ -107,6 +109,7 @@ fn reductions_keep_the_verdicts_of_every_mutant_and_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reductions_keep_the_verdicts_with_rivals() {
     for lifecycle in [Lifecycle::Detached, Lifecycle::Joined] {
         for transport in [Transport::Fifo, Transport::Pooled] {
@@ -124,6 +127,7 @@ fn reductions_keep_the_verdicts_with_rivals() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reductions_keep_the_verdicts_of_planned_failovers() {
     for confirmations in [0, 1] {
         let mut settings = small(Lifecycle::Joined, Extend::Touch, Transport::Fifo);
@@ -140,7 +144,8 @@ fn reductions_keep_the_verdicts_of_planned_failovers() {
 }
 
 #[test]
-fn reductions_keep_the_verdicts_of_two_clients_with_clock_slips() {
+#[ignore = "slow"]
+fn reductions_keep_the_verdicts_of_two_clients_with_clock_slips_nightly() {
     let mut settings = small(Lifecycle::Joined, Extend::Touch, Transport::Fifo);
     let role = Role { starts: 1, renewals: 0, stops: true, ..Role::default() };
     settings.roles = vec![role, role];
@@ -165,8 +170,8 @@ fn clients_with_the_same_role_are_interchangeable() {
 
 /// The scope that shows exclusion is too large for the tests above.
 #[test]
-#[ignore = "takes 14 minutes on two cores: .ci/nightly runs it"]
-fn exclusion_holds_without_the_reduction_by_order() {
+#[ignore = "takes 14 minutes on two cores"]
+fn exclusion_holds_without_the_reduction_by_order_nightly() {
     let cases = ScopeName::Only(Group::Exclusion).cases(Overrides::default());
     let name = "exclusion/joined/touch/fifo";
     let case = cases.into_iter().find(|case| case.name() == name).unwrap();
@@ -198,6 +203,7 @@ fn the_start_time_does_not_split_states() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reductions_keep_the_verdicts_of_a_hand_over() {
     let giver = Role { starts: 2, renewals: 1, hands_over: true, ..Role::default() };
     let adopter = Role { starts: 1, stops: true, adopts: true, ..Role::default() };
@@ -211,7 +217,8 @@ fn reductions_keep_the_verdicts_of_a_hand_over() {
 
 /// The next lease may start while the renewal task of the previous one is still running.
 #[test]
-fn reductions_keep_the_verdicts_of_overlapping_leases() {
+#[ignore = "slow"]
+fn reductions_keep_the_verdicts_of_overlapping_leases_nightly() {
     for lifecycle in [Lifecycle::Detached, Lifecycle::DoubleCheck] {
         for transport in [Transport::Fifo, Transport::Pooled] {
             let mut settings = small(lifecycle, Extend::Touch, transport);
@@ -239,6 +246,7 @@ fn renaming_three_nodes_merges_almost_six_states_into_one() {
 
 /// Renaming nodes and clients before a step gives the same state as renaming them after it.
 #[test]
+#[ignore = "slow"]
 fn names_commute_with_steps() {
     let mut settings = small(Lifecycle::Joined, Extend::Touch, Transport::Fifo);
     let role = Role { starts: 1, renewals: 1, stops: true, ..Role::default() };
@@ -373,8 +381,8 @@ fn compare_on_two_nodes(description: &Description) {
 }
 
 #[test]
-#[ignore = "takes a minute: .ci/nightly runs it"]
-fn reductions_keep_the_verdicts_of_further_tries_on_two_nodes() {
+#[ignore = "takes a minute"]
+fn reductions_keep_the_verdicts_of_further_tries_on_two_nodes_nightly() {
     for library in ["go-redsync", "node-redlock", "rslock"] {
         let text = format!(
             "library = '{library}'\nnodes = 2\nttl = '2s'\nrenew_every = 'never'\ntimeouts.command = '2s'"
@@ -389,7 +397,8 @@ proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 30, ..ProptestConfig::with_cases(24) })]
 
     #[test]
-    fn reductions_keep_the_verdicts_of_generated_descriptions(description in descriptions()) {
+    #[ignore = "slow"]
+    fn reductions_keep_the_verdicts_of_generated_descriptions_nightly(description in descriptions()) {
         let settings = one_client(&description);
         let holder = settings.roles[0];
         let on_one_node = |roles| Settings { nodes: 1, roles, ..settings.clone() };
@@ -403,8 +412,8 @@ proptest! {
     }
 
     #[test]
-    #[ignore = "takes up to a minute for each description: .ci/nightly runs it"]
-    fn reductions_keep_the_verdicts_under_faults_on_two_nodes(description in descriptions()) {
+    #[ignore = "takes up to a minute for each description"]
+    fn reductions_keep_the_verdicts_under_faults_on_two_nodes_nightly(description in descriptions()) {
         compare_on_two_nodes(&description);
     }
 }

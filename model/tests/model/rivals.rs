@@ -66,7 +66,8 @@ fn restart_scopes() -> Vec<Settings> {
 }
 
 #[test]
-fn wherever_real_clients_hold_a_lock_twice_an_obligation_is_broken() {
+#[ignore = "slow"]
+fn wherever_real_clients_hold_a_lock_twice_an_obligation_is_broken_nightly() {
     let (mut unsafe_scopes, mut missed_without_claims, mut proved) = (0, 0, 0);
     for settings in restart_scopes() {
         let has_two_holders =
@@ -134,6 +135,7 @@ fn with_defective_guard(tamper: fn(&mut Single, Step<Ticks, 3, 1>, &Scope)) -> B
 }
 
 #[test]
+#[ignore = "slow"]
 fn rivals_find_every_defect_of_the_restart_guard() {
     let sound = with_defective_guard(|world, step, scope| {
         world.apply(scope, step);
@@ -247,7 +249,8 @@ fn project_search(settings: Settings) -> Projection {
 }
 
 #[test]
-fn every_step_of_two_real_clients_is_a_step_against_rivals_or_none() {
+#[ignore = "slow"]
+fn every_step_of_two_real_clients_is_a_step_against_rivals_or_none_nightly() {
     let roles = vec![Role { stops: true, ..role(1) }; 2];
     let faults = Faults { script_losses: 1, resets: 1, ..Faults::default() };
     let settings = Settings { ttl: 2, roles, faults, ..Settings::default() };
@@ -261,6 +264,7 @@ fn every_step_of_two_real_clients_is_a_step_against_rivals_or_none() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn so_is_every_step_in_random_runs_of_three_clients_with_all_faults() {
     let faults = Faults {
         resets: 2,

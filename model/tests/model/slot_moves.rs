@@ -351,7 +351,8 @@ fn search(renewals: u8, news: u8, defect: Option<Defect>) -> impl Checker<SlotMo
 }
 
 #[test]
-fn a_lock_has_one_holder_while_its_slot_moves() {
+#[ignore = "slow"]
+fn a_lock_has_one_holder_while_its_slot_moves_nightly() {
     let states = [(2, 0), (1, 1)].map(|(renewals, news)| {
         let found = search(renewals, news, None);
         found.assert_properties();

@@ -30,6 +30,7 @@ fn count_results(searched: &[(SweepCell, Found)]) -> (usize, usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exclusion_breaks_if_clocks_slip_by_more_than_the_margin() {
     let searched =
         search_and_compare(&SweepKind::Drift.sweep(), |_, cell| cell.settings.nodes == 1);
@@ -45,7 +46,8 @@ fn exclusion_breaks_if_clocks_slip_by_more_than_the_margin() {
 }
 
 #[test]
-fn three_nodes_have_the_same_threshold_as_one() {
+#[ignore = "slow"]
+fn three_nodes_have_the_same_threshold_as_one_nightly() {
     let searched = search_and_compare(&SweepKind::Drift.sweep(), |_, cell| {
         let faults = &cell.settings.faults;
         cell.settings.nodes == 3 && cell.settings.ttl == 2 && faults.node_slips < 2
@@ -54,7 +56,8 @@ fn three_nodes_have_the_same_threshold_as_one() {
 }
 
 #[test]
-fn exclusion_breaks_if_a_server_restarts_before_its_lost_leases_end() {
+#[ignore = "slow"]
+fn exclusion_breaks_if_a_server_restarts_before_its_lost_leases_end_nightly() {
     let searched = search_and_compare(&SweepKind::Restart.sweep(), |_, _| true);
     let broken = |mutant: bool, guard: bool| {
         let breaks = |(cell, found): &&(SweepCell, Found)| {
@@ -75,6 +78,7 @@ fn exclusion_breaks_if_a_server_restarts_before_its_lost_leases_end() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_timeouts_do_not_affect_safety() {
     let sweep = SweepKind::Timeout.sweep();
     let searched = search_and_compare(&sweep, |_, cell| cell.settings.ttl == 3);

@@ -46,6 +46,7 @@ fn broken(report: &CaseReport) -> Vec<Property> {
 
 /// A change that alters one of these numbers must explain why.
 #[test]
+#[ignore = "slow"]
 fn joined_holds_with_these_numbers_of_states() {
     let counts = [26_598, 23_160, 23_344, 21_077];
     for (case, states) in hazards_of(Lifecycle::Joined).zip(counts) {
@@ -91,6 +92,7 @@ fn assert_replays(trace: &Trace) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_quorum_of_one_less_breaks_exclusion() {
     assert_killed(Mutant::QuorumLessOne, Property::WindowExclusion, contended(0, false));
 }
@@ -113,12 +115,14 @@ fn a_renewal_after_the_stop_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn validity_from_the_end_of_the_round_is_not_backed() {
     assert_killed(Mutant::FromRoundEnd, Property::ValidityBacked, default_settings());
     assert_killed(Mutant::FromRoundEnd, Property::WindowExclusion, contended(0, false));
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_kill_a_reset_leaves_an_orphan() {
     let mut settings = default_settings();
     settings.faults.resets = 1;
@@ -133,7 +137,8 @@ fn a_release_that_does_not_wait_leaves_an_orphan_in_a_pool() {
 
 /// Mutants that endanger no lock: they clean up too little, or tell the user something wrong.
 #[test]
-fn mutants_of_the_clean_up_and_of_the_reports_are_found() {
+#[ignore = "slow"]
+fn mutants_of_the_clean_up_and_of_the_reports_are_found_nightly() {
     let properties = [Property::ReleasesSent, Property::RenewalsRetried, Property::TrueReports];
     let scopes: Vec<MutantScope> = mutant_scopes()
         .into_iter()
@@ -149,6 +154,7 @@ fn mutants_of_the_clean_up_and_of_the_reports_are_found() {
 
 /// Without the assumptions of Redlock exclusion breaks, and with a drift allowance it holds.
 #[test]
+#[ignore = "slow"]
 fn exclusion_needs_its_assumptions() {
     let exclusion_breaks = |change: &dyn Fn(&mut Settings)| {
         let mut settings = Settings { nodes: 1, ..contended(0, false) };

@@ -31,7 +31,8 @@ fn plan(fault: Option<FaultKind>) -> Plan {
 /// Changes whenever the library sends something else or at another time. Then replace the number by
 /// the one in the message.
 #[test]
-fn runs_are_the_same_everywhere() {
+#[ignore = "slow"]
+fn runs_are_the_same_everywhere_nightly() {
     let one = campaign(0..200, 1, &|_| true);
     let three = campaign(0..200, 3, &|_| true);
     assert_eq!(one, three);
@@ -39,7 +40,8 @@ fn runs_are_the_same_everywhere() {
 }
 
 #[test]
-fn a_timeline_does_not_change_the_run() {
+#[ignore = "slow"]
+fn a_timeline_does_not_change_the_run_nightly() {
     for seed in 0..50 {
         let plan = Plan::from_seed(seed);
         let replayed = replay(&plan);
@@ -57,7 +59,8 @@ fn nothing_goes_wrong_without_faults() {
 
 /// Jumps of a server's clock are outside the library's assumptions: they expire keys.
 #[test]
-fn a_jump_of_the_clock_gives_a_lock_two_holders() {
+#[ignore = "slow"]
+fn a_jump_of_the_clock_gives_a_lock_two_holders_nightly() {
     let mut plan = plan(Some(FaultKind::Jump));
     plan.faults.extend(Plan::from_seed(5).faults.into_iter().filter(|fault| fault.node == 0));
     let shrunk = shrink(&plan, ViolationKind::Overlap, &mut |_| true);

@@ -43,7 +43,8 @@ fn check_explanation(explained: &Explanation, trace: &Trace) {
 }
 
 #[test]
-fn a_replay_finds_the_same_causes_as_the_run() {
+#[ignore = "slow"]
+fn a_replay_finds_the_same_causes_as_the_run_nightly() {
     let (mut errors, mut losses) = ([0; Cause::ALL.len()], [0; Cause::ALL.len()]);
     for options in every_option() {
         // Only `joined` reports losses, and few of them have the cause `TakenByAnother`.
@@ -103,6 +104,7 @@ fn found(cause: Cause, options: &Options) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn causes_that_violate_an_assumption_are_found() {
     let under = |fault: Fault| Options {
         lifecycle: Lifecycle::Detached,
@@ -118,6 +120,7 @@ fn causes_that_violate_an_assumption_are_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_error_and_every_lost_lease_has_one_cause() {
     for options in every_option() {
         for seed in 0..100 {

@@ -8,6 +8,7 @@ use leasehold_world::Lifecycle;
 use crate::every_option;
 
 #[test]
+#[ignore = "slow"]
 fn the_same_seed_gives_the_same_run() {
     for options in every_option() {
         for seed in 0..40 {
@@ -22,6 +23,7 @@ fn the_same_seed_gives_the_same_run() {
 
 /// Checks the library's protocol, and one lifecycle of go-redsync.
 #[test]
+#[ignore = "slow"]
 fn the_digests_of_every_profile_are_fixed() {
     let digest = |profile: Profile, lifecycle: Lifecycle| {
         let options = Options { profile, lifecycle, ..Options::default() };
@@ -73,6 +75,7 @@ fn run(seeds: Range<u64>, threads: usize) -> Results {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_number_of_threads_does_not_change_the_results() {
     let (one, two) = (run(100..733, 1), run(100..733, 2));
     assert_eq!(one, two);

@@ -61,6 +61,7 @@ fn options(profile: Profile, lifecycle: Lifecycle, seed: u64) -> Options {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_step_of_every_profile_is_permitted() {
     let (mut runs, mut steps) = (0, 0);
     for profile in Profile::all() {
@@ -78,7 +79,8 @@ fn every_step_of_every_profile_is_permitted() {
 }
 
 #[test]
-fn every_trace_breaks_the_named_property() {
+#[ignore = "slow"]
+fn every_trace_breaks_the_named_property_nightly() {
     let mut broken = 0;
     for profile in Profile::all() {
         for lifecycle in Lifecycle::ALL {

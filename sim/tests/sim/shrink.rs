@@ -86,6 +86,7 @@ fn check_shrunk(trace: &Trace, shrunk: &Shrunk) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn issue_158_shrinks_to_twelve_steps_with_one_client_and_one_node() {
     let failures =
         failing(120, &of(Lifecycle::Detached)).into_iter().map(|trace| shrink_fully(&trace));
@@ -157,7 +158,8 @@ fn traces_without_a_removable_step_can_still_shrink() {
 }
 
 #[test]
-fn shrinking_keeps_the_root_cause() {
+#[ignore = "slow"]
+fn shrinking_keeps_the_root_cause_nightly() {
     let mut causes = BTreeSet::new();
     for (lifecycle, transport) in [
         (Lifecycle::Detached, Transport::Fifo),
@@ -180,6 +182,7 @@ fn shrinking_keeps_the_root_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_trace_shrinks_to_the_same_bytes() {
     for trace in failing(10, &of(Lifecycle::Sleep)) {
         assert_eq!(shrink_fully(&trace), shrink_fully(&trace));
@@ -187,6 +190,7 @@ fn the_same_trace_shrinks_to_the_same_bytes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn failures_of_mutants_are_shrunk() {
     for (mutant, transport, steps) in [
         (Mutant::QuorumLessOne, Transport::Fifo, 8),
@@ -213,6 +217,7 @@ fn failures_of_mutants_are_shrunk() {
 /// If the quorum is one too small, two clients can hold the lock at once. This needs both clients
 /// and several nodes.
 #[test]
+#[ignore = "slow"]
 fn required_clients_and_nodes_are_kept() {
     let mutant = Some(Mutant::QuorumLessOne);
     let traces = failing(300, &Options { mutant, ..Options::default() });
@@ -270,6 +275,7 @@ fn advances_by_zero_are_removed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_search_that_is_stopped_keeps_the_smallest_schedule_so_far() {
     let options = Options { nodes: Some(3), ..of(Lifecycle::Detached) };
     let trace = failing(10, &options).remove(0);
@@ -361,6 +367,7 @@ fn any_options() -> impl Strategy<Value = Options> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
     #[test]
+    #[ignore = "slow"]
     fn any_failing_run_shrinks_to_a_minimal_trace(
         seed in 0u64..100_000,
         options in any_options(),

@@ -17,6 +17,7 @@ fn of(lifecycle: Lifecycle) -> Options {
 }
 
 #[test]
+#[ignore = "slow"]
 fn joined_breaks_no_property() {
     let options = Options::default();
     let results = run(2_000, &options);
@@ -43,6 +44,7 @@ fn issue_158_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sleep_and_double_check_do_not_fix_issue_158() {
     for lifecycle in [Lifecycle::Sleep, Lifecycle::DoubleCheck] {
         let results = run(1_000, &of(lifecycle));
@@ -55,6 +57,7 @@ fn sleep_and_double_check_do_not_fix_issue_158() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn late_commands_are_a_cause_with_a_pool() {
     let options = Options { transport: Transport::Pooled, ..of(Lifecycle::Detached) };
     let causes = run(4_000, &options).stats.already_taken;
@@ -63,6 +66,7 @@ fn late_commands_are_a_cause_with_a_pool() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_mutant_is_killed() {
     let trials = mutant_campaigns();
     assert_eq!(trials.len(), Mutant::all().count());
@@ -97,6 +101,7 @@ fn allowed(plan: &Plan) -> i64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_drift_theorem_is_tight() {
     let broken = |beyond: i64| {
         let runs = (0..1_500).map(|seed| {

@@ -225,6 +225,7 @@ pub(super) fn input_of<I: Instant>(
 
 /// The properties would be meaningless if the scripts did not reach every event and phase.
 #[test]
+#[ignore = "slow"]
 fn the_scripts_reach_every_event() {
     let mut runner = TestRunner::deterministic();
     let strategy = (any_config(2..=12), any_script());

@@ -99,6 +99,7 @@ fn count(service: Service, seeds: Seeds, variable: Option<&str>) -> Result<Cover
 
 /// Changes whenever the faults are drawn differently, or the library sends something at another time.
 #[test]
+#[ignore = "slow"]
 fn a_seed_gives_the_same_report_everywhere_and_in_its_replay() {
     let expected = "\
 Seed 4 failed at 1.238 s: the test returned an error: an update was lost
@@ -128,6 +129,7 @@ fn a_plain_race_is_not_blamed_on_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn default_faults_stay_within_what_the_settings_promise() {
     let client = seeds(1).client;
     for (nodes, client, assumption) in [
@@ -150,6 +152,7 @@ fn fencing_survives_the_faults_that_must_be_asked_for() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_without_the_guard_loses_data_on_request() {
     let main = |process: Process| async move {
         let guard = process.client().acquire("key").await?;
@@ -222,6 +225,7 @@ fn a_test_without_a_lock_does_not_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_test_that_never_ends_does_not_pass() {
     assert_fails(check(Seeds::new(0..1), None, |_| pending()), "did not end");
     let renews = |process: Process| async move {

@@ -277,6 +277,7 @@ mod commands_on_data_agree_with {
     use super::*;
 
     #[test]
+    #[ignore = "slow"]
     fn redis() {
         let Some(real) = redis_7_0() else { return };
         let real = RefCell::new(real);
@@ -303,6 +304,7 @@ mod special_cases_of_data_agree_with {
     use super::*;
 
     #[test]
+    #[ignore = "slow"]
     fn redis() {
         let Some(mut real) = redis_7_0() else { return };
         let mut run = Run::start(&mut real);

@@ -115,20 +115,8 @@ fn monitor(program: Program) {
     assert_eq!(run.simulated.take_commands(), []);
 }
 
-test_on_each_server!(
-    blocking_pops_agree_with,
-    super::blocking_pops,
-    redis_6_2: #[ignore = "the simulated server has the commands and errors of Redis 7 and later"]
-);
+test_on_each_server!(blocking_pops_agree_with, super::blocking_pops, from_7);
 
-test_on_each_server!(
-    executed_commands_agree_with_monitor_of,
-    super::monitor,
-    redis_6_2: #[ignore = "the simulated server has the commands and errors of Redis 7 and later"]
-);
+test_on_each_server!(executed_commands_agree_with_monitor_of, super::monitor, from_7);
 
-test_on_each_server!(
-    ranges_agree_with,
-    super::ranges,
-    redis_6_2: #[ignore = "the simulated server has the commands and errors of Redis 7 and later"]
-);
+test_on_each_server!(ranges_agree_with, super::ranges, from_7);

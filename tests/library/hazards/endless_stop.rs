@@ -50,6 +50,7 @@ fn assert_blocked_until_reset(client: &mut Client, nodes: &Nodes, step: &str) {
 
 /// Control: node-redlock only waits for a quorum.
 #[test]
+#[ignore = "needs other programs"]
 fn one_silent_node_of_three_does_not_block_using() {
     let Some(library) = Library::build("node-redlock") else { return };
     let nodes = Nodes::start(library.nodes);
@@ -62,6 +63,7 @@ fn one_silent_node_of_three_does_not_block_using() {
 
 /// Control: go-redis has a timeout by default, and tries four times.
 #[test]
+#[ignore = "needs other programs"]
 fn a_join_ends_with_go_redsync() {
     let Some(library) = Library::build("go-redsync") else { return };
     let nodes = Nodes::start(library.nodes);

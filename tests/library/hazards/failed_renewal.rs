@@ -70,7 +70,8 @@ fn assert_was_unaware(holder: &mut Client, library: &Library) {
 
 /// Control: a renewal that reaches its quorum unlocks nothing.
 #[test]
-fn one_late_reply_of_three_keeps_the_lock() {
+#[ignore = "needs other programs"]
+fn one_late_reply_of_three_keeps_the_lock_nightly() {
     let Some(library) = Library::build("rslock") else { return };
     let nodes = Nodes::start(library.nodes);
     let mut holder = Client::warmed_up(&library, &nodes, LONG_TTL);
@@ -85,7 +86,8 @@ fn one_late_reply_of_three_keeps_the_lock() {
 
 /// Control: the step `valid` can fail.
 #[test]
-fn the_validity_ends_within_the_ttl() {
+#[ignore = "needs other programs"]
+fn the_validity_ends_within_the_ttl_nightly() {
     const TTL: Duration = Duration::from_secs(3);
     let Some(library) = Library::build("rslock") else { return };
     let nodes = Nodes::start(library.nodes);

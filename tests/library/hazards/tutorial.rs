@@ -17,12 +17,14 @@ fn play(lifecycle: &str) -> Option<Replay> {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn the_bug_logs_lock_already_taken() {
     let Some(replay) = play("bug") else { return };
     replay.found().assert_reason("it printed: extend: lock already taken, locked nodes: [");
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn the_fix_logs_nothing() {
     let Some(replay) = play("fix") else { return };
     assert_eq!(replay.clean().log, [r#"{"acquired": 1, "raced": 1}"#]);

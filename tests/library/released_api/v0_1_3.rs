@@ -98,27 +98,31 @@ fn deposits(seeds: Seeds, on_loss: OnLoss) -> Coverage {
 }
 
 #[test]
-fn a_correct_test_passes_the_same_runs() {
+#[ignore = "slow"]
+fn a_correct_test_passes_the_same_runs_nightly() {
     let coverage = deposits(Seeds::new(0..300), OnLoss::StartsAgain);
     let counts = [coverage.seeds(), coverage.leases(), coverage.lost_leases(), coverage.faults()];
     assert_eq!(counts, [300, 699, 99, 1_065], "{coverage}");
 }
 
 #[test]
-fn work_that_ignores_a_lost_lease_fails_at_the_same_seed() {
+#[ignore = "slow"]
+fn work_that_ignores_a_lost_lease_fails_at_the_same_seed_nightly() {
     let panic = catch_unwind(|| deposits(Seeds::new(0..1_000), OnLoss::GoesOn)).unwrap_err();
     let message = panic.downcast_ref::<String>().unwrap();
     assert!(message.ends_with("LEASEHOLD_TEST_SEED=81"), "{message}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_variable_selects_one_seed() {
     if std::env::var_os("LEASEHOLD_TEST_SEED").is_some() {
         assert_eq!(deposits(Seeds::new(0..20), OnLoss::StartsAgain).seeds(), 1);
         return;
     }
     let mut this_test = Command::new(std::env::current_exe().unwrap());
-    this_test.arg("v0_1_3::the_variable_selects_one_seed").env("LEASEHOLD_TEST_SEED", "81");
+    this_test.args(["--ignored", "v0_1_3::the_variable_selects_one_seed"]);
+    this_test.env("LEASEHOLD_TEST_SEED", "81");
     let output = String::from_utf8(this_test.output().unwrap().stdout).unwrap();
     assert!(output.contains("1 passed"), "{output}");
 }

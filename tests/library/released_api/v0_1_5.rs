@@ -27,11 +27,13 @@ fn count_visits(seeds: Seeds) -> Coverage {
 }
 
 #[test]
+#[ignore = "slow"]
 fn processes_that_are_killed_pass_the_same_runs() {
     assert_same_runs(&count_visits(Seeds::new(0..40)), [40, 108, 0, 192], "853.736 s");
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_without_one_kind_of_fault_pass_the_same_runs() {
     let coverage = count_visits(Seeds::new(0..40).without(FaultKind::Kill));
     assert_same_runs(&coverage, [40, 80, 0, 172], "537.367 s");

@@ -77,6 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "slow"]
     fn every_explained_message_fits_one_screen() {
         for known in Message::all() {
             for call in ["", "acquire lock", "extend lock", "release lock"] {

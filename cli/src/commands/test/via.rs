@@ -376,6 +376,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs other programs"]
     fn psql_reaches_the_proxy_with_its_other_settings_unchanged() {
         leasehold_tests::needs_external("psql");
         if Command::new("psql").arg("--version").output().is_err() {

@@ -70,6 +70,7 @@ impl Group {
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_primaries_of_a_planned_failover_are_watched() {
     let group = Group::start();
     let Group { old, new, .. } = &group;
@@ -89,6 +90,7 @@ fn both_primaries_of_a_planned_failover_are_watched() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_primary_without_headroom_is_left_alone() {
     let group = Group::start();
     run(&group.new, "CONFIG SET maxmemory 4mb");
@@ -107,6 +109,7 @@ fn a_new_primary_without_headroom_is_left_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn in_redlock_the_log_of_a_node_moves_to_its_new_primary() {
     let (group, other) = (Group::start(), Server::start());
     let capture = Capture::start(&[&group.url, &other.url()], &[&group.old, &other]);
@@ -128,6 +131,7 @@ fn a_server_that_becomes_a_replica_gets_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_is_followed_from_the_address_of_one_member() {
     let settings = [&["--cluster-enabled", "yes"], &QUICK_SYNC[..]].concat();
     let [(first, port), (second, _), (added, added_port), (replica, _)] =
@@ -195,6 +199,7 @@ fn a_member_that_does_not_name_the_shards_is_captured_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lock_that_is_only_polled_is_asked_about() {
     let server = Server::start();
     run(&server, "SET prices~lock 1");
@@ -204,6 +209,7 @@ fn a_lock_that_is_only_polled_is_asked_about() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_that_is_only_denied_is_asked_about_in_its_database() {
     for (rules, causes, text) in
         [("+pttl ~*", &["no_ttl"][..], "lock:report"), ("-pttl", &[], "refused PTTL with NOPERM")]
@@ -239,6 +245,7 @@ fn a_key_that_is_only_denied_is_asked_about_in_its_database() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_question_follows_its_key_to_another_shard() {
     let [(first, port), (second, second_port)] = two_shards();
     let id = |server: &Server| server.query::<String>(&["CLUSTER", "MYID"]);

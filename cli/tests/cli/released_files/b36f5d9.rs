@@ -115,7 +115,8 @@ fn settings_with_the_new_fields_are_searched() {
 }
 
 #[test]
-fn all_expected_verdicts_are_met() {
+#[ignore = "slow"]
+fn all_expected_verdicts_are_met_nightly() {
     let (code, result) = Files::of_all_releases().json("check --expected expected-verdicts.json");
     assert_eq!((code, &result["mismatches"]), (0, &json!([])));
 }
@@ -123,6 +124,7 @@ fn all_expected_verdicts_are_met() {
 /// Together, the plans have every field and every fault that seeds use.
 #[cfg(feature = "servers")]
 #[test]
+#[ignore = "slow"]
 fn plans_are_replayed() {
     let files = Files::of_all_releases();
     for (name, situation) in [
@@ -137,7 +139,8 @@ fn plans_are_replayed() {
 }
 
 #[test]
-fn descriptions_from_init_and_diagnose_fail_only_where_the_real_library_does() {
+#[ignore = "slow"]
+fn descriptions_from_init_and_diagnose_fail_only_where_the_real_library_does_nightly() {
     let files = Files::of_all_releases();
     let stray = &["no stray message"][..];
     let tries = &["no stray message", "window exclusion", "validity is backed"][..];
@@ -163,7 +166,8 @@ fn descriptions_from_init_and_diagnose_fail_only_where_the_real_library_does() {
 }
 
 #[test]
-fn descriptions_with_every_field_keep_their_verdicts() {
+#[ignore = "slow"]
+fn descriptions_with_every_field_keep_their_verdicts_nightly() {
     let files = Files::of_all_releases();
     let (code, checked) = files.json("check every-field-leasehold.toml");
     assert_eq!((code, &checked["files"][0]["passed"]), (0, &json!(true)), "{checked}");

@@ -63,6 +63,7 @@ fn logs_and_recordings_give_the_findings_and_figures_that_the_release_gave() {
 
 #[cfg(all(feature = "servers", target_os = "linux"))]
 #[test]
+#[ignore = "slow"]
 fn commands_keep_their_exit_codes() {
     checks::commands_keep_their_exit_codes(&files());
 }
@@ -134,6 +135,7 @@ fn settings_are_searched() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn expected_verdicts_are_compared() {
     let line = "check --scope exclusion --lifecycle detached --extend touch --transport fifo \
         --expected expected-verdicts.json";
@@ -144,6 +146,7 @@ fn expected_verdicts_are_compared() {
 
 #[cfg(feature = "servers")]
 #[test]
+#[ignore = "slow"]
 fn plans_of_the_complete_client_play_their_episodes() {
     let files = files();
     for (name, situation) in [
@@ -166,6 +169,7 @@ const RESIDUE: &str = "residue";
 const OWN_KEYS: &str = "own keys only";
 
 #[test]
+#[ignore = "slow"]
 fn descriptions_from_init_keep_their_verdicts() {
     let files = files();
     for (name, lock, expected) in [
@@ -188,6 +192,7 @@ fn descriptions_from_init_keep_their_verdicts() {
 
 /// With those from `init`, they have every value of the new fields.
 #[test]
+#[ignore = "slow"]
 fn descriptions_from_diagnose_and_from_users_keep_their_verdicts() {
     let files = files();
     let custom = "custom, 1 node, TTL 8s, renewed every 2s";
@@ -312,6 +317,7 @@ mod plans_of_test {
 
     #[cfg(target_os = "linux")]
     #[test]
+    #[ignore = "slow"]
     fn a_replay_on_one_server_has_the_same_finding() {
         let line = "test --json --quiet --replay test-one-fault.toml --work charging -- \
             ./homemade_lock plain_del steps=4";
@@ -320,6 +326,7 @@ mod plans_of_test {
 
     #[cfg(target_os = "linux")]
     #[test]
+    #[ignore = "slow"]
     fn a_replay_on_three_servers_has_the_same_finding() {
         let line =
             "test --json --quiet --replay test-nodes.toml -- ./homemade_lock one_suffices steps=4";

@@ -16,6 +16,7 @@ fn failures_keep_their_names() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_description_allows_every_caution() {
     let (code, checked) = files().json("check cautions.toml");
     let result = &checked["files"][0];
@@ -28,6 +29,7 @@ fn a_description_allows_every_caution() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_seeds_of_descriptions_are_the_same_runs() {
     let files = Files::of_all_releases();
     for row in files.read("d72e991/digests.txt").lines().skip(1) {
@@ -59,6 +61,7 @@ mod of_test {
     use super::*;
 
     #[test]
+    #[ignore = "slow"]
     fn commands_keep_their_exit_codes() {
         checks::commands_keep_their_exit_codes(&files());
     }
@@ -89,6 +92,7 @@ mod of_test {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_its_plans_with_the_same_findings() {
         let files = files().with_homemade_lock();
         let (code, output) = files.json("test --quiet");

@@ -35,6 +35,7 @@ fn cause_of_two_holders(result: &Value) -> Option<&str> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn descriptions_with_clocks_keep_their_verdicts() {
     let files = files();
     for (name, expected) in [
@@ -50,6 +51,7 @@ fn descriptions_with_clocks_keep_their_verdicts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_are_the_same_runs() {
     checks::seeds_are_the_same_runs("dfb613dc");
 }
@@ -83,6 +85,7 @@ mod of_test {
     use crate::released_json::assert_released_fields;
 
     #[test]
+    #[ignore = "slow"]
     fn commands_keep_their_exit_codes() {
         checks::commands_keep_their_exit_codes(&files());
     }
@@ -111,6 +114,7 @@ mod of_test {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_races_with_each_option() {
         for test in ["late-write", "always", "other", "lost-key", "waiter", "web"] {
             assert_same_finding(&files(), test);
@@ -118,6 +122,7 @@ mod of_test {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_races_without_a_check() {
         for test in ["early-read", "check-then-set"] {
             assert_same_finding(&files(), test);
@@ -125,6 +130,7 @@ mod of_test {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_a_race_at_another_server() {
         let (_database, port) = Server::start_on_free_port("--port", &[]);
         let files = files();
@@ -133,6 +139,7 @@ mod of_test {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_a_service_for_the_time_in_its_plan() {
         let files = files().with_homemade_lock();
         files.edit("leasehold.toml", "for = \"2s\"\n", "");
@@ -140,6 +147,7 @@ mod of_test {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_with_its_variables_primary_and_allowed_servers() {
         let line = "test prepared --quiet --replay plans/late-write.toml";
         let (code, output) = files().json(line);

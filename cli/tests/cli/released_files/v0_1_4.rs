@@ -15,6 +15,7 @@ fn failures_keep_their_names() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_trace_confirms_only_the_right_fix() {
     let files = files();
     for (name, expected_code, result, is_new_run) in [
@@ -41,6 +42,7 @@ mod of_test {
     use crate::released_json::assert_released_fields;
 
     #[test]
+    #[ignore = "slow"]
     fn commands_keep_their_exit_codes() {
         checks::commands_keep_their_exit_codes(&files());
     }
@@ -63,12 +65,14 @@ mod of_test {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_a_crash() {
         let output = assert_same_finding(&files(), "crash");
         assert_released_fields("test crash --quiet --replay plans/crash.toml", &output);
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_a_failed_request_to_a_host_and_port() {
         let (_bank, port) = Server::start_on_free_port("--port", &[]);
         let files = files();
@@ -77,21 +81,25 @@ mod of_test {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_three_copies() {
         assert_same_finding(&files(), "three");
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_a_race_in_a_worker() {
         assert_same_finding(&files(), "worker");
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_a_deadlock() {
         assert_same_finding(&files(), "deadlock");
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_a_failed_waiter_and_its_fix() {
         for (steps, verdict) in [
             ("lock load work store unlock fail_if_waited", "found"),
@@ -113,6 +121,7 @@ mod of_test {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_project_replays_a_contradiction_of_its_description() {
         let output = assert_same_finding(&files(), "described");
         assert_released_fields("test described --quiet --replay plans/described.toml", &output);

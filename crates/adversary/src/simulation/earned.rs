@@ -128,6 +128,7 @@ fn faults_skip_the_wait_only_for_a_copy_that_has_tried_for_all_of_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_variants_of_a_hold_that_outlasts_a_timeout_are_tried_only_once() {
     let program = Program::new(
         "timeout 300, lock, load, store, unlock, repeat 99 db look, sleep 90, db look, sleep 90, db look, sleep 90, db note",
@@ -232,6 +233,7 @@ fn a_service_is_held_until_after_its_release() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hold_lasts_until_the_held_copy_waits_too_however_busy_it_is() {
     for (name, script) in [
         ("await_then_work", "lock, db load, & db store, sleep 500, unlock, join"),

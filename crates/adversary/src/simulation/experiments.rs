@@ -86,6 +86,7 @@ fn assert_fields(job: Job, servers: usize, expected: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_correct_job_gets_the_safe_values_but_its_join_and_timeouts_are_only_assumed() {
     let fields = "nodes=1 ttl=2s renew_every=500ms work_ends=at_expiry? on_failure=continue
         token=unique? acquire=set_nx_px renewal=compare release=compare cancel=waits
@@ -95,6 +96,7 @@ fn a_correct_job_gets_the_safe_values_but_its_join_and_timeouts_are_only_assumed
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_mistake_in_a_command_shows_in_its_field() {
     for (mistake, fields) in [
         (Mistake::PlainDel, "release=del"),
@@ -109,14 +111,16 @@ fn each_mistake_in_a_command_shows_in_its_field() {
 }
 
 #[test]
-fn tries_and_their_clean_ups_are_observed() {
+#[ignore = "slow"]
+fn tries_and_their_clean_ups_are_observed_nightly() {
     assert_fields(with(Mistake::ReusesToken), 1, "retries=acquire cleanup=each_try");
     assert_fields(with(Mistake::NoCleanup), 1, "retries=none cleanup=none");
     assert_fields(with(Mistake::CountsFromReply), 1, "late_reply=accepted");
 }
 
 #[test]
-fn work_without_a_lease_never_counts_as_ending_at_the_expiry() {
+#[ignore = "slow"]
+fn work_without_a_lease_never_counts_as_ending_at_the_expiry_nightly() {
     for (mistake, fields) in [
         (Mistake::NeverChecks, "work_ends=never"),
         (Mistake::IgnoresRefusal, "work_ends=never"),
@@ -130,20 +134,23 @@ fn work_without_a_lease_never_counts_as_ending_at_the_expiry() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_short_timeout_is_not_taken_for_a_deadline() {
     let job = Job { timeout: 200 * MS, stops_at_error: true, ..with(Mistake::NoDeadline) };
     assert_fields(job, 1, "work_ends=at_expiry?");
 }
 
 #[test]
-fn unseen_or_fenced_work_gets_the_unsafe_value() {
+#[ignore = "slow"]
+fn unseen_or_fenced_work_gets_the_unsafe_value_nightly() {
     assert_fields(Job { is_silent: true, ..correct() }, 1, "work_ends=never!");
     let fenced = learned(Job { is_fenced: true, ..correct() }, 1, Library::Custom).unwrap();
     assert!(fenced.text.contains("\nwork_ends = \"never\""), "{}", fenced.text);
 }
 
 #[test]
-fn a_stop_that_does_not_await_its_renewal_is_observed() {
+#[ignore = "slow"]
+fn a_stop_that_does_not_await_its_renewal_is_observed_nightly() {
     assert_fields(
         with(Mistake::Unjoined),
         1,
@@ -153,6 +160,7 @@ fn a_stop_that_does_not_await_its_renewal_is_observed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_join_with_a_timeout_is_a_sleep_unless_the_renewal_times_out_first() {
     let caller = Caller { join_timeout: Some(2 * SECOND), ..Caller::default() };
     assert_fields(Job { caller, ..correct() }, 1, "stop=cancel,sleep,release sleep=2s");
@@ -160,6 +168,7 @@ fn a_join_with_a_timeout_is_a_sleep_unless_the_renewal_times_out_first() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_join_is_assumed_if_its_hazard_is_in_doubt() {
     let mut results = tested(correct(), 1);
     let stop = |results: &linked::Results| {
@@ -174,7 +183,8 @@ fn no_join_is_assumed_if_its_hazard_is_in_doubt() {
 }
 
 #[test]
-fn a_release_before_the_work_is_told_shows_although_its_reply_is_fast() {
+#[ignore = "slow"]
+fn a_release_before_the_work_is_told_shows_although_its_reply_is_fast_nightly() {
     let caller = Caller { releases_in_renewer: true, ..Caller::default() };
     let stops = Job { stops_at_error: true, ..correct() };
     for servers in [1, 3] {
@@ -185,18 +195,21 @@ fn a_release_before_the_work_is_told_shows_although_its_reply_is_fast() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_retry_does_not_show_that_the_renewer_survives_a_failure() {
     let caller = Caller { retries_renewal: true, ..Caller::default() };
     assert_fields(Job { caller, stops_at_error: true, ..correct() }, 1, "on_failure=continue?");
 }
 
 #[test]
+#[ignore = "slow"]
 fn short_timeouts_are_measured() {
     let job = Job { timeout: 300 * MS, stops_at_error: true, ..correct() };
     assert_fields(job, 1, "command=300ms acquire=300ms on_failure=stop");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_redlock_shows_whose_replies_it_awaits() {
     assert_fields(
         correct(),
@@ -206,6 +219,7 @@ fn a_redlock_shows_whose_replies_it_awaits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_library_keeps_its_own_calls_unless_the_program_refutes_them() {
     let text = learned(with(Mistake::Unjoined), 1, Library::GoRedsync).unwrap().text;
     assert!(

@@ -71,6 +71,7 @@ impl Program {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_that_goes_on_or_exits_has_recovered() {
     for kind in [job, service, leader] {
         for caller in
@@ -82,7 +83,8 @@ fn a_program_that_goes_on_or_exits_has_recovered() {
 }
 
 #[test]
-fn a_program_that_hangs_after_a_fault_gets_a_warning() {
+#[ignore = "slow"]
+fn a_program_that_hangs_after_a_fault_gets_a_warning_nightly() {
     for kind in [job, service, leader] {
         for caller in [after_attempt(Reaction::Hangs), after_loss(Reaction::Hangs)] {
             let outcome = program(kind(caller)).recovery_is(Verdict::Found, "sends no more");
@@ -95,7 +97,8 @@ fn a_program_that_hangs_after_a_fault_gets_a_warning() {
 }
 
 #[test]
-fn renewing_a_lost_lease_for_ever_is_an_error_that_no_warning_hides() {
+#[ignore = "slow"]
+fn renewing_a_lost_lease_for_ever_is_an_error_that_no_warning_hides_nightly() {
     let caller =
         Caller { after_failed_attempt: Reaction::Hangs, ..after_loss(Reaction::RenewsForEver) };
     for job in [job(caller), leader(caller), job(Caller { jobs: Some(1), ..caller })] {
@@ -108,6 +111,7 @@ fn renewing_a_lost_lease_for_ever_is_an_error_that_no_warning_hides() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn renewals_that_only_ask_who_leads_are_no_error() {
     let caller = Caller { renews_first: true, ..after_loss(Reaction::RenewsForEver) };
     let outcome = program(leader(caller)).recovery_is(Verdict::Found, "still sends the renewal");
@@ -115,6 +119,7 @@ fn renewals_that_only_ask_who_leads_are_no_error() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_backoff_needs_more_patience() {
     let slow = || program(service(after_attempt(Reaction::BacksOff(20 * SECOND))));
     slow().recovery_is(Verdict::Found, "after the fault");
@@ -122,6 +127,7 @@ fn a_long_backoff_needs_more_patience() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_worker_whose_queue_is_empty_may_be_idle() {
     for jobs in [1, 3] {
         let worker = job(Caller { jobs: Some(jobs), ..Caller::default() });
@@ -132,6 +138,7 @@ fn a_worker_whose_queue_is_empty_may_be_idle() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replay_tells_a_fix_from_a_wrong_one() {
     let outcome =
         program(leader(after_loss(Reaction::RenewsForEver))).recovery_is(Verdict::Found, "");
@@ -151,7 +158,8 @@ fn a_plan_whose_fault_never_ends_checks_nothing() {
 }
 
 #[test]
-fn a_grant_whose_caller_has_given_up_must_not_be_renewed() {
+#[ignore = "slow"]
+fn a_grant_whose_caller_has_given_up_must_not_be_renewed_nightly() {
     let once = |caller| job(Caller { jobs: Some(1), ..caller });
     let silent = |caller| Job { is_silent: true, ..service(caller) };
     for kind in [service, leader, once, silent] {
@@ -169,7 +177,8 @@ fn a_grant_whose_caller_has_given_up_must_not_be_renewed() {
 }
 
 #[test]
-fn a_busy_machine_neither_hides_a_hang_nor_accuses_a_correct_service() {
+#[ignore = "slow"]
+fn a_busy_machine_neither_hides_a_hang_nor_accuses_a_correct_service_nightly() {
     for seed in 0..6 {
         let load = Load {
             seed,
@@ -196,6 +205,7 @@ const GATED: [&str; 2] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn copies_that_all_wait_for_redis_are_deadlocked_whatever_their_lock_is() {
     for (script, how) in GATED.into_iter().zip(["blocked in BLPOP", "repeating LPOP"]) {
         for program in [Program::new(script), Program::new(script).served()] {
@@ -248,6 +258,7 @@ fn a_key_that_locks_out_the_next_run_is_reported_unless_it_stays_on_purpose() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_waiter_that_has_outwaited_the_patience_is_not_watched_for_all_of_it_again() {
     let waiter = Job { tries_once: false, ..job(Caller::default()) };
     let program = program(waiter).with(|it| it.options.patience = 10 * SECOND);

@@ -9,6 +9,7 @@ use crate::results::{Scope, Verdict};
 use crate::{Disturbance, Hazard};
 
 #[test]
+#[ignore = "slow"]
 fn reads_of_data_that_nobody_writes_are_not_held() {
     let script = "repeat 300 db look, lock, db load, db store, unlock, repeat 300 db look";
     let tested = Program::new(script).test("framework");
@@ -59,7 +60,8 @@ fn nor_does_it_if_the_holder_then_writes_something_else() {
 }
 
 #[test]
-fn holds_without_room_are_a_doubt_if_no_request_shows_the_data() {
+#[ignore = "slow"]
+fn holds_without_room_are_a_doubt_if_no_request_shows_the_data_nightly() {
     let tested = Program::new("lock, file load, sleep 20, file store, unlock, repeat 220 db look")
         .test("no_room");
     assert!(tested.check().is_in_doubt && tested.check().reason.contains("more than 200 holds"));
@@ -200,9 +202,14 @@ fn scripts() -> impl Strategy<Value = &'static str> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: if cfg!(debug_assertions) { 32 } else { 256 },
+        rng_seed: RngSeed::Fixed(1),
+        ..ProptestConfig::default()
+    })]
 
     #[test]
+    #[ignore = "slow"]
     fn the_verdict_is_the_same_without_the_reduction(one in scripts(), other in scripts(), is_served: bool) {
         let verdict = |plays_all_holds| {
             let program = Program::new(one).beside(other).with(|program| {

@@ -290,13 +290,14 @@ fn check_seeds(usual: impl Iterator<Item = u64>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_mistake_is_called_clean_and_no_correct_job_fails() {
     check_seeds((0..50).chain(RARE_CASES));
 }
 
 #[test]
 #[ignore = "takes minutes"]
-fn the_same_holds_for_many_seeds() {
+fn the_same_holds_for_many_seeds_nightly() {
     check_seeds(0..3_000);
 }
 
@@ -309,7 +310,8 @@ fn verdict_when_idle(job: Job, hazard: Hazard) -> Verdict {
 }
 
 #[test]
-fn each_mistake_is_found_in_a_job_that_is_long_enough() {
+#[ignore = "slow"]
+fn each_mistake_is_found_in_a_job_that_is_long_enough_nightly() {
     for &mistake in Mistake::ALL {
         let mut jobs = (0..10).map(|seed| draw_job(&mut Rng::new(seed, 0), Some(mistake)));
         let is_found = |job| verdict_when_idle(job, mistake.hazard()) == Verdict::Found;
@@ -318,6 +320,7 @@ fn each_mistake_is_found_in_a_job_that_is_long_enough() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_missing_join_is_not_clean_if_the_renewal_times_out_before_the_work_ends() {
     let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::Unjoined));
     let job = Job { ttl: 2 * SECOND, steps: 11, pace: 300 * MS, timeout: 50 * MS, ..job };
@@ -330,7 +333,8 @@ fn a_missing_join_is_not_clean_if_the_renewal_times_out_before_the_work_ends() {
 }
 
 #[test]
-fn a_timeout_at_the_end_of_the_work_is_told_from_a_cancellation() {
+#[ignore = "slow"]
+fn a_timeout_at_the_end_of_the_work_is_told_from_a_cancellation_nightly() {
     let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::Unjoined));
     let job = Job { ttl: 2 * SECOND, steps: 11, pace: 100 * MS, logs_renewals: false, ..job };
     let hazard = Hazard::RenewalAfterOwnRelease;
@@ -365,6 +369,7 @@ impl Player for LuckyOnce {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_finding_of_a_plan_that_hit_by_luck_is_confirmed_with_another_plan() {
     let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::BlindExpire));
     let job = Job { ttl: 4 * SECOND, steps: 8, pace: 100 * MS, is_silent: false, ..job };
@@ -377,7 +382,8 @@ fn a_finding_of_a_plan_that_hit_by_luck_is_confirmed_with_another_plan() {
 }
 
 #[test]
-fn exploring_does_not_accuse_a_fenced_job_whose_pauses_were_spoilt() {
+#[ignore = "slow"]
+fn exploring_does_not_accuse_a_fenced_job_whose_pauses_were_spoilt_nightly() {
     IS_SINGLE_THREADED.set(true);
     let case = Case::draw(2897);
     let program = Program::of_job(case.job, case.servers, Load { seed: 6, ..case.load });
@@ -389,6 +395,7 @@ fn exploring_does_not_accuse_a_fenced_job_whose_pauses_were_spoilt() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_seed_gives_the_same_runs_each_time() {
     let case = (0..).map(Case::draw).find(|case| case.busy == Busy::WithinBounds).unwrap();
     let [first, second] = [(); 2]

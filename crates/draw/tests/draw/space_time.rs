@@ -99,6 +99,7 @@ fn check_diagram(name: &str, trace: &Trace) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_message_of_a_counterexample_is_drawn() {
     let all = counterexamples();
     assert!(all.len() >= 20, "{} counterexamples", all.len());
@@ -210,6 +211,7 @@ fn messages_are_tracked_when_their_index_changes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn simulated_runs_are_drawn_completely() {
     let mut clients = [false; 4];
     for lifecycle in [Lifecycle::Joined, Lifecycle::Detached] {

@@ -14,7 +14,8 @@ fn no_message_is_hidden_by_an_earlier_one() {
 }
 
 #[test]
-fn every_message_is_found_in_every_form_of_log() {
+#[ignore = "slow"]
+fn every_message_is_found_in_every_form_of_log_nightly() {
     let forms = [
         "2026-03-01T10:00:00Z ERROR 1 --- [main] job: @\r\n",
         r#"{"level":"error","stack":"Traceback\n@\n\tat job"}"#,
@@ -82,6 +83,7 @@ fn a_line_of_other_software_is_not_explained() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn our_own_lines_name_their_failure() {
     for &failure in LockFailure::ALL {
         let json = format!(r#"{{"failure": "{}"}}"#, failure.id());

@@ -66,6 +66,7 @@ fn no_argument_of_a_command_without_keys_becomes_a_key() {
 proptest! {
     /// The clients take turns and behave, and then one more command fails or meddles.
     #[test]
+    #[ignore = "slow"]
     fn one_odd_command_is_never_dropped(
         leases in 1..5_u64,
         position in 0..3_usize,

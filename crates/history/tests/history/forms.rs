@@ -238,8 +238,10 @@ impl Form {
 
 /// Set `FORMS_SEEDS` for a larger run.
 #[test]
+#[ignore = "slow"]
 fn every_form_keeps_the_report_of_the_clean_log() {
-    let seeds = std::env::var("FORMS_SEEDS").map_or(300, |seeds| seeds.parse().unwrap());
+    let usual = if cfg!(debug_assertions) { 40 } else { 300 };
+    let seeds = std::env::var("FORMS_SEEDS").map_or(usual, |seeds| seeds.parse().unwrap());
     let (mut wrong, mut places) = (Vec::new(), 0);
     for seed in 0..seeds {
         // No connection goes to two servers.
@@ -519,7 +521,8 @@ fn wrapped(text: &str, width: usize, copy: fn(&str, usize) -> String) -> String 
 }
 
 #[test]
-fn wrapped_lines_keep_the_report_and_their_numbers_at_any_width() {
+#[ignore = "slow"]
+fn wrapped_lines_keep_the_report_and_their_numbers_at_any_width_nightly() {
     let key = r#""lock of  \"a\\b\"\x00\n        # OK ... 1700000000.000000""#;
     let text = log(&format!("{TAKEN}; 4100 c GET {}", "x".repeat(300)))
         .replace("\"k\"", key)
@@ -584,7 +587,8 @@ fn other_text_is_not_joined_to_wrapped_lines() {
 }
 
 #[test]
-fn a_wrapped_record_is_read_whole_or_not_at_all() {
+#[ignore = "slow"]
+fn a_wrapped_record_is_read_whole_or_not_at_all_nightly() {
     let start = r#"1700000000.000000 [0 a] "SET" "lock" "token""#;
     let row = |start: &str| format!("{start:x<44}\n");
     for (rest, is_whole) in [

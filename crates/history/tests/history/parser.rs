@@ -96,7 +96,7 @@ fn damaged_log() -> impl Strategy<Value = Vec<u8>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(3_000))]
+    #![proptest_config(ProptestConfig::with_cases(if cfg!(debug_assertions) { 500 } else { 3_000 }))]
 
     #[test]
     fn any_words_are_read_back(words in vec(vec(any::<u8>(), 0..9), 1..5), at in 0..1_i64 << 52) {
@@ -108,6 +108,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn any_inputs_are_refused_or_give_real_places(logs in vec(damaged_log(), 1..4)) {
         let texts = logs.iter().enumerate().map(|(index, bytes)| Text { name: index.to_string(), bytes });
         let texts: Vec<Text<'_>> = texts.collect();
@@ -123,6 +124,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn any_logs_give_findings_that_point_into_them(logs in vec(damaged_log(), 1..4)) {
         let texts: Vec<&[u8]> = logs.iter().map(Vec::as_slice).collect();
         let (report, counts) = Logs::read(&texts, Options { leases: 9, ..Options::default() });

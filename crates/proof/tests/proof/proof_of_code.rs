@@ -68,6 +68,7 @@ fn invariant(state: &State<Values>) -> PerNode {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_proof_covers_every_effect_on_every_node() {
     let nodes: Vec<_> = all_nodes().collect();
     let assumed = Without(None);
@@ -109,6 +110,7 @@ fn the_proof_covers_every_effect_on_every_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_proof_covers_the_use_of_fencing_tokens() {
     let uses = Cell::new(0);
     for config in configs() {
@@ -249,6 +251,7 @@ const DEFECTS: [(&str, Defect); 9] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn the_proof_detects_mutants() {
     let outside = |mutant| OUTSIDE_THE_CONTRACT.iter().find(|(outside, _)| *outside == mutant);
     let of_mutants = Mutant::all().map(|mutant| {

@@ -60,6 +60,7 @@ fn proof_of_the_release_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn proof_of_the_release_order_needs_every_premise() {
     let find = |without| release_order::find_run(without, 6, release_order::is_violated);
     assert_eq!(find(ALL).unwrap(), None);
@@ -74,6 +75,7 @@ fn proof_of_mutual_exclusion() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn proof_of_mutual_exclusion_needs_every_premise() {
     let find = |without| exclusion::find_run(without, 8, |a, b| is_valid(a) & is_valid(b));
     check_premises("Mutual exclusion", &exclusion::PREMISES, find);
@@ -85,6 +87,7 @@ fn proof_of_timing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn proof_of_timing_needs_every_premise() {
     check_premises("Timing", &timing::PREMISES, |without| refuted(timing::prove(without)?));
 }
@@ -95,6 +98,7 @@ fn proof_of_fencing_tokens() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn proof_of_fencing_tokens_needs_every_premise() {
     let find = |without| refuted(fencing::prove(without)?);
     check_premises("Fencing tokens", &fencing::PREMISES, find);
@@ -116,6 +120,7 @@ fn refuted(conditions: Vec<Condition>) -> Result<Option<Run>, Error> {
 
 /// A clause that no theorem needs would restrict the code without a reason.
 #[test]
+#[ignore = "slow"]
 fn proof_needs_every_clause_of_the_contract() {
     for clause in contract::clauses() {
         let without = Without(Some(clause));

@@ -230,6 +230,7 @@ fn a_server_that_was_down_is_marked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stuck_disk_leaves_a_gap_and_holds_up_no_traffic() {
     let rig = Rig::start(&[]);
     rig.run("+a");

@@ -6,7 +6,8 @@ use std::thread;
 use leasehold_rig::{Program, Server, eventually};
 
 #[test]
-fn servers_of_forty_tests_are_killed_and_their_directories_removed() {
+#[ignore = "slow"]
+fn servers_of_forty_tests_are_killed_and_their_directories_removed_nightly() {
     let test = |number: usize| {
         let servers: Vec<Server> =
             (0..5).map(|_| Server::start(Program::Redis, &[]).unwrap()).collect();

@@ -268,6 +268,7 @@ impl History {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_model_satisfies_the_invariants_of_the_proof() {
     let mut runner = TestRunner::deterministic();
     let picks = prop::collection::vec(any::<prop::sample::Index>(), 150);
@@ -304,6 +305,7 @@ fn the_model_satisfies_the_invariants_of_the_proof() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_a_node_does_is_a_step_of_the_proof() {
     let mut runner = TestRunner::deterministic();
     let picks = prop::collection::vec(any::<prop::sample::Index>(), 150);

@@ -68,7 +68,8 @@ fn reading_and_writing_keeps_the_text() {
 }
 
 #[test]
-fn a_truncated_file_is_rejected() {
+#[ignore = "slow"]
+fn a_truncated_file_is_rejected_nightly() {
     for (name, text) in files() {
         let whole = parsed(&text).unwrap();
         for at in (0..text.len()).filter(|&at| text.is_char_boundary(at)) {

@@ -47,7 +47,8 @@ fn lists(steps: &[&'static str]) -> Vec<Vec<&'static str>> {
 }
 
 #[test]
-fn they_hold_for_every_order_of_steps() {
+#[ignore = "slow"]
+fn they_hold_for_every_order_of_steps_nightly() {
     let parse = |fields: &str| format!("{LOCK}options.tries = 1\n{fields}").parse::<Description>();
     let valid = |field: &str, steps| {
         let lines = lists(steps).into_iter().map(|list| format!("lifecycle.{field} = {list:?}\n"));
@@ -72,8 +73,8 @@ fn they_hold_for_every_order_of_steps() {
 }
 
 #[test]
-#[ignore = "searches 54 million states: .ci/nightly runs it"]
-fn they_hold_in_the_full_search_of_the_join() {
+#[ignore = "searches 54 million states"]
+fn they_hold_in_the_full_search_of_the_join_nightly() {
     let text = format!(
         "{LOCK}lifecycle = {{ stop = ['cancel', 'join', 'release'], work_ends = 'never' }}"
     );
@@ -87,12 +88,13 @@ fn they_hold_in_the_full_search_of_the_join() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn they_hold_on_several_nodes_in_a_sample() {
     assert!(compare_generated(0..30, 10_000) > 2);
 }
 
 #[test]
-#[ignore = "takes minutes: .ci/nightly runs it"]
-fn they_hold_on_several_nodes_in_200_descriptions() {
+#[ignore = "takes minutes"]
+fn they_hold_on_several_nodes_in_200_descriptions_nightly() {
     assert!(compare_generated(0..200, 300_000) > 30);
 }

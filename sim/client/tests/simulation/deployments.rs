@@ -35,6 +35,7 @@ fn causes(plan: &Plan) -> Vec<Cause> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_waiting_for_all_replicas_protects_against_lag() {
     let cluster = r#""topology":{"shards":1},"replicas":2"#;
     let mut plans = [0, 1, 2].map(|awaited| plan(cluster, awaited, &[LAG, CRASH, CUT]));
@@ -47,6 +48,7 @@ fn only_waiting_for_all_replicas_protects_against_lag() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_client_without_sentinels_stays_with_the_old_primary() {
     assert_eq!(causes(&plan(SENTINEL, 0, &[EARLY_FAILOVER, NO_NEWS])), [Cause::CutOff]);
     assert_eq!(causes(&plan(SENTINEL, 2, &[EARLY_FAILOVER, NO_NEWS])), []);
@@ -77,7 +79,8 @@ fn a_failover_that_lost_nothing_excuses_nothing() {
 }
 
 #[test]
-fn a_predicted_overlap_is_shrunk_to_its_cause() {
+#[ignore = "slow"]
+fn a_predicted_overlap_is_shrunk_to_its_cause_nightly() {
     let plan = plan(
         r#""topology":{"shards":1},"replicas":2,"clocks_ahead_ms":[3,5]"#,
         0,
@@ -92,7 +95,8 @@ fn a_predicted_overlap_is_shrunk_to_its_cause() {
 
 /// Stricter than a campaign, which excuses a loss during any fault of a connection.
 #[test]
-fn no_lock_is_lost_while_slots_move_and_connections_fail() {
+#[ignore = "slow"]
+fn no_lock_is_lost_while_slots_move_and_connections_fail_nightly() {
     let is_cluster = |plan: &Plan| {
         plan.deployment.as_ref().is_some_and(|it| matches!(it.topology, Topology::Shards(_)))
     };

@@ -16,6 +16,7 @@ fn text(servers: &str, episode: &str) -> String {
 
 /// Each seed takes another course.
 #[test]
+#[ignore = "slow"]
 fn what_should_happen_does() {
     for (servers, episode, situation) in [
         (NODES, "race", Situation::Race),
@@ -71,6 +72,7 @@ fn only_results_with_episodes_must_cover_them_all() {
 
 /// In the first, two rivals split the vote seven times in a row. In the second, the restart guard stops an adopter.
 #[test]
+#[ignore = "slow"]
 fn rare_races_have_a_winner_and_a_guarded_node_wastes_no_ticket() {
     for seed in [120_417, 44_712] {
         assert_eq!(simulate(&Plan::from_seed(seed)).violations, [], "{seed}");

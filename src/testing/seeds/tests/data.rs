@@ -28,6 +28,7 @@ where
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_slow_request_lets_short_work_lose_its_lease() {
     let in_two_steps = |mut data: MultiplexedConnection| async move {
         let _: i64 = data.decr("ann", 10).await?;

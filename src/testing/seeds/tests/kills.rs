@@ -112,6 +112,7 @@ fn the_panic_of_a_task_that_outlives_a_kill_is_explained() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_kind_of_fault_can_be_switched_off() {
     use FaultKind::{Delay, Drift, Partition, Pause, Restart};
     let all = two_writes(seeds(50), false).unwrap().faults();

@@ -11,6 +11,7 @@ async fn hold_briefly(client: Client) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_process_whose_client_a_plain_task_uses_is_not_paused() {
     let test = |sim: Sim| async move {
         sim.process(|process| async move {

@@ -22,6 +22,7 @@ fn nested(seeds: Seeds, keys: &'static [[&str; 2]], patience_ms: u64) -> Result<
 const FOR_EVER: u64 = 1 << 32;
 
 #[test]
+#[ignore = "slow"]
 fn a_cycle_of_waiters_is_a_deadlock() {
     // The last process only waits for the cycle.
     let keys = &[["ann", "bob"], ["bob", "cy"], ["cy", "ann"], ["dee", "ann"]];
@@ -104,6 +105,7 @@ fn the_history_says_why_each_lock_was_released() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pass_without_a_lost_lease_names_the_setting_that_loses_one() {
     let main = |process: Process| async move {
         let _ = process.client().with_lock("key", |_| sleep(ms(5))).await;

@@ -62,7 +62,8 @@ fn increments(seeds: Seeds, retries: bool) -> Result<Coverage, Failure> {
 }
 
 #[test]
-fn faults_hit_requests_on_the_url_and_the_report_shows_the_timeout() {
+#[ignore = "slow"]
+fn faults_hit_requests_on_the_url_and_the_report_shows_the_timeout_nightly() {
     let report = increments(seeds(200), true).unwrap_err().to_string();
     for expected in ["counted twice", "NO REPLY after 0.50", "(a timeout?) to INCRBY count 1"] {
         assert!(report.contains(expected), "{report}");
@@ -76,6 +77,7 @@ fn faults_hit_requests_on_the_url_and_the_report_shows_the_timeout() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_slow_data_no_request_times_out() {
     let coverage = increments(seeds(200).without(FaultKind::SlowData), true).unwrap();
     assert!(coverage.to_string().contains("left out: slow data\n"), "{coverage}");

@@ -126,7 +126,8 @@ proptest! {
     })]
 
     #[test]
-    fn other_words_never_make_a_hazard_found_or_clean(languages in languages()) {
+    #[ignore = "slow"]
+    fn other_words_never_make_a_hazard_found_or_clean_nightly(languages in languages()) {
         let is_decided = |verdict: &Verdict| matches!(verdict, Verdict::Found | Verdict::Clean);
         let (mut decided, mut kept, mut changes) = (0, 0, Vec::new());
         for test in &*TESTS {

@@ -114,6 +114,7 @@ fn describe(seed: u64, run: &Run, what: impl std::fmt::Debug, token: &[u8]) -> S
 }
 
 #[test]
+#[ignore = "slow"]
 fn runs_without_faults_have_no_findings() {
     let mut wrong = Vec::new();
     for seed in seeds() {
@@ -126,6 +127,7 @@ fn runs_without_faults_have_no_findings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seen_finding_is_wrong_and_few_losses_are_missed() {
     let mut wrong = Vec::new();
     let mut seen = BTreeMap::<_, u32>::new();

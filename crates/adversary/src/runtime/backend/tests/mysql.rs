@@ -133,6 +133,7 @@ impl Client {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn mariadb_uses_only_the_tables_that_were_read_from_a_statement() {
     let Some(server) = MariaDb::start() else { return };
     let (client, _) = server.connect(USUAL | DEPRECATE_EOF);
@@ -145,6 +146,7 @@ const COMMANDS: &str = "\x16select 1 as name_[a-z]{6}|\x16select 1 as name_[a-z]
     |\x03select seq from seq_1_to_(1|25[0-5]|600)|\x03do 1; select 1|\x03nonsense|\x0e|\x19\0\0\0\0|\x1a\0\0\0\0";
 
 #[test]
+#[ignore = "needs other programs"]
 fn mariadb_executes_the_statement_that_was_paired_with_its_number() {
     let Some(server) = MariaDb::start() else { return };
     server.connect(USUAL).0.query("create database shop").unwrap();

@@ -86,6 +86,7 @@ fn access(labeller: &mut Labeller, bytes: &[u8], size: usize) -> Access {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn postgresql_uses_only_the_tables_that_were_read_from_its_messages() {
     let Some(server) = Postgres::start() else { return };
     let client = Client(UnixStream::connect(server.socket()).unwrap());

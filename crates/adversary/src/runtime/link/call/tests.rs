@@ -175,16 +175,19 @@ async fn redis() {
 }
 
 #[tokio::test]
+#[ignore = "needs other programs"]
 async fn redis_6_2() {
     commands_touch_only_their_keys(Program::Redis6_2).await;
 }
 
 #[tokio::test]
+#[ignore = "needs other programs"]
 async fn redis_8_6() {
     commands_touch_only_their_keys(Program::Redis8_6).await;
 }
 
 #[tokio::test]
+#[ignore = "needs other programs"]
 async fn valkey_9_1() {
     commands_touch_only_their_keys(Program::Valkey9_1).await;
 }
