@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::{Rc, Weak};
 
 use leasehold_rig::RigError;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::task::spawn_local;
 
@@ -188,6 +188,13 @@ async fn bind(port: u16) -> Result<TcpListener, RigError> {
     TcpListener::bind(address).await.map_err(failed)
 }
 
+/// Serves one connection in a task of its own. An async function is compiled in the crate that polls it, so without
+/// this plain one, every request would take a path that is compiled with the program, which is not optimized.
+#[inline(never)]
+fn spawn_link(proxy: Rc<Proxy>, node: usize, id: u32, client: TcpStream) {
+    spawn_local(link::serve(proxy, node, id, client));
+}
+
 async fn accept(
     proxy: Rc<Proxy>,
     node: usize,
@@ -208,7 +215,7 @@ async fn accept(
                     proxy.record(Event::Connected);
                 }
                 let id = number * crate::MAX_NODES as u32 + node as u32;
-                spawn_local(link::serve(Rc::clone(&proxy), node, id, client));
+                spawn_link(Rc::clone(&proxy), node, id, client);
             }
             Some(Err(_)) => proxy.driver.sleep_until(proxy.now() + TICK).await,
             None => {
