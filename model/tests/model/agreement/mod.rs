@@ -19,7 +19,7 @@ use leasehold_world::{Property, PropertySet, Scope, with_size};
 use generate::generate;
 
 /// The number of descriptions in `.ci/run`.
-const QUICK_SAMPLE: u64 = 30;
+const QUICK_SAMPLE: u64 = 117;
 
 /// As many as `sim` runs by default.
 const SEEDS: Range<u64> = 0..1_000;
