@@ -6,7 +6,7 @@
 
 use leasehold_protocol::Extend;
 use leasehold_world::lifecycle::{OnCancel, Operation, Tasks, WorkEnds};
-use leasehold_world::{Property, PropertySet, Scope};
+use leasehold_world::{Faults, Property, PropertySet, Scope};
 
 /// The properties that no run of `scope` can violate, as far as the steps and calls of its clients show that.
 pub fn guaranteed(scope: &Scope) -> PropertySet {
@@ -38,6 +38,25 @@ pub fn guaranteed(scope: &Scope) -> PropertySet {
         (Property::NoAbandonedRenewer, calls.on_cancel != Some(OnCancel::KeepsRenewing)),
     ];
     rules.into_iter().filter(|(_, holds)| *holds).map(|(property, _)| property).collect()
+}
+
+/// The properties of a holder's majority, if nothing in `scope` can end a key before its TTL.
+///
+/// Each reply that a lease counts comes from a command that ran after the lease began to count, and gave the key a
+/// full TTL. So on any number of servers, its majority outlasts it. This needs exact clocks, as in ticks without slips.
+pub fn guaranteed_by_servers(scope: &Scope) -> PropertySet {
+    let Faults { crashes_losing, failovers, node_slips, client_slips, overlaps, .. } =
+        scope.settings().faults;
+    let calls = &scope.tasks().calls;
+    let has_late_clean_up = calls.retries_acquisition && calls.releases_each_try;
+    let premises = [
+        scope.is_custom() && scope.mutant.is_none(),
+        calls.are_atomic_and_compare(),
+        !has_late_clean_up && !calls.renewal_may_release(),
+        [crashes_losing, failovers, node_slips, client_slips, overlaps] == [0; 5],
+    ];
+    let majority = [Property::ValidityBacked, Property::Claimed];
+    if premises.contains(&false) { PropertySet::default() } else { PropertySet::of(&majority) }
 }
 
 /// A step of a task, with what the task has done up to and including that step.

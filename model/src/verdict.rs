@@ -13,7 +13,8 @@ use serde::Serialize;
 
 use crate::Unseen;
 use crate::description::{
-    Description, Fault, InvalidFile, Policy, Search, Severity, TickMapping, format_duration,
+    Description, Fault, InvalidFile, Policy, Search, Severity, TickMapping, ends_holder_in_between,
+    format_duration,
 };
 use checker::Checker;
 
@@ -66,6 +67,8 @@ pub struct Violation {
     pub remedy: String,
     /// `None` if it is harmless, or if the search for the trace was stopped.
     pub trace: Option<Trace>,
+    /// Whether the file makes it an error, whatever causes it.
+    pub(crate) is_denied: bool,
 }
 
 impl Violation {
@@ -83,6 +86,7 @@ impl Violation {
             sentence: crate::description::sentence(property, named, scope),
             remedy: crate::description::remedy(property, named, scope, trace.as_ref(), policy),
             trace,
+            is_denied: policy.denied.contains(&property),
         }
     }
 
@@ -158,9 +162,23 @@ impl Verdict {
     pub fn add(&mut self, violation: Violation) {
         if self.violations.iter().all(|it| it.property != violation.property) {
             self.violations.push(violation);
+            self.rate_holder_in_between();
             self.violations.sort_by_key(|&Violation { severity, property, .. }| {
                 (severity, property != Property::NoStrayMessage, !property.harms_users(), property)
             });
+        }
+    }
+
+    /// A holder in between is an error of its own only if real clients show it, and no other error's remedy ends it.
+    fn rate_holder_in_between(&mut self) {
+        let errors = self.violations.iter_mut().filter(|it| it.severity == Severity::Error);
+        let (own, others): (Vec<_>, Vec<_>) =
+            errors.partition(|it| it.property == Property::Continuity);
+        let is_remedied = others.iter().any(|other| ends_holder_in_between(&other.remedy));
+        for violation in
+            own.into_iter().filter(|it| !it.is_denied && (is_remedied || it.possible_only))
+        {
+            violation.severity = Severity::Warning;
         }
     }
 

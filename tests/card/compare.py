@@ -36,7 +36,6 @@ HOMEMADE = ["stops", "no_cleanup", "no_timeout"]
 # Tests mostly wait, but are inconclusive if they get no core in time. So other work gives way.
 NICE = ["nice", "-n", "19"]
 TESTS = threading.Semaphore(3)
-CHECKS = threading.Semaphore(1)
 
 
 @dataclass
@@ -186,19 +185,6 @@ def claim_problems(row: Row, tested: dict[str, Any]) -> Iterator[str]:
         yield f"{row.observed} is {standings[row.observed].replace('_', ' ')}"
 
 
-def fails_if_stopped(program: Path, row: Row, saved: Path) -> Iterator[str]:
-    """A recipe continues after an error, but stops after a refusal. A description says only one."""
-    stopping = replace(row, fields=row.fields.replace('"continue"', '"stop"'))
-    if stopping != row:
-        saved.mkdir()
-        file = write_description(stopping, saved)
-        command = [*NICE, str(program), "check", str(file), "--save", str(saved)]
-        with CHECKS:
-            run = subprocess.run(command, check=False, capture_output=True, text=True)
-        if run.returncode != 0:
-            yield f'the recipe fails `check` with on_failure = "stop"\n{run.stdout}{run.stderr}'
-
-
 def compare(program: Path, row: Row) -> list[str]:
     saved = RUNS / row.driver / re.sub(r"\W+", "-", row.name)
     shutil.rmtree(saved, ignore_errors=True)
@@ -207,8 +193,6 @@ def compare(program: Path, row: Row) -> list[str]:
         tested = test(program, row, saved)
         own_problems = usage_problems if row.untrue is None else claim_problems
         problems = [*gaps(row, tested), *own_problems(row, tested)]
-        if row.name == RECIPE:
-            problems += fails_if_stopped(program, row, saved / "stop")
             with TESTS:
                 problems += recipes.broken_promises(row.driver, saved)
         return problems

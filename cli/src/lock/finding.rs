@@ -61,7 +61,7 @@ fn by_ids<S: Serializer>(named: &Named, serializer: S) -> Result<S::Ok, S::Error
 
 impl Finding {
     pub(super) fn new(violation: Violation, policy: &Policy, lines: Option<&Lines>) -> Finding {
-        let Violation { property, named, severity, possible_only, sentence, remedy, trace } =
+        let Violation { property, named, severity, possible_only, sentence, remedy, trace, .. } =
             violation;
         let origin = policy.origin(property, trace.as_ref());
         Finding {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use leasehold_model::description::{Caution, Description, Library, Lines, Policy, Severity};
 use leasehold_model::verdict::{Status, Verdict, fewer_servers, summary};
-use leasehold_world::{LockFailure, PropertySet, counted};
+use leasehold_world::{LockFailure, Property, PropertySet, counted};
 use serde::Serialize;
 
 use super::{DEFAULT_FOLDER, Finding, by_cause};
@@ -26,6 +26,12 @@ pub(crate) struct Outcome {
     pub(super) cautions: Vec<Caution>,
     /// The cautions and the assumption that the file accepts.
     pub(super) allowed_cautions: Vec<Caution>,
+    /// The fields that have their unsafe value only because `init` could not observe them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    not_observed: Vec<String>,
+    /// Names those fields to the reader of an error.
+    #[serde(skip)]
+    pub(super) guesses: Option<String>,
     /// What should have happened and did not, so that the lock was not put to the test.
     pub(crate) unchecked: Vec<String>,
     pub(crate) truncated: bool,
@@ -49,6 +55,8 @@ pub(crate) struct Outcome {
     is_home_made: bool,
     #[serde(skip)]
     has_assumptions: bool,
+    #[serde(skip)]
+    has_gaps: bool,
 }
 
 impl Outcome {
@@ -78,7 +86,9 @@ impl Outcome {
             assumption: description.assumption(),
             cautions: description.cautions(),
             allowed_cautions: description.allowed_cautions(),
-
+            has_gaps: description.has_gaps(),
+            not_observed: description.not_observed.clone(),
+            guesses: description.guesses().filter(|_| verdict.status() == Status::Fails),
             ruled_out: PropertySet::ALL.filter(|it| description.rules_out(*it)).collect(),
             is_home_made: description.library == Library::Custom,
             ..Outcome::new(verdict, &description.policy, Some(&description.lines))
@@ -163,7 +173,9 @@ impl Outcome {
             return;
         }
         let mut text = "no failure".to_owned();
-        if self.has_assumptions {
+        if self.has_gaps {
+            text += " in what was checked";
+        } else if self.has_assumptions {
             text += " if the assumed values are true";
         }
         if let warnings @ 1.. = self.with(Severity::Warning).count() {
@@ -178,6 +190,12 @@ impl Outcome {
     pub(crate) fn absent(&self) -> String {
         if self.with(Severity::Allowed).next().is_some() {
             return "an error that the file does not allow".to_owned();
+        }
+        // Each of these warnings says that two clients can work under the lock.
+        let shares_lock =
+            |it: &Finding| matches!(it.property, Property::Continuity | Property::TimelyGrant);
+        if self.has_gaps || self.findings.iter().any(shares_lock) {
+            return "an error".to_owned();
         }
         let claims = [
             (LockFailure::TwoHolders, "two holders"),
@@ -208,6 +226,7 @@ impl Outcome {
             for (error, group) in errors {
                 report.item(error.fix(&group));
             }
+            outcome.guesses.iter().for_each(|text| report.text(text));
         }
         let findings = outcomes.iter().filter(|it| !it.passed).flat_map(|it| &it.findings);
         let shown = findings.filter(|finding| finding.severity != Severity::Harmless);

@@ -33,7 +33,13 @@ impl Outcome {
                 line: Some(finding.line),
                 result,
                 message,
-                details: finding.trace.iter().flat_map(story).chain(finding.next_steps()).collect(),
+                details: finding
+                    .trace
+                    .iter()
+                    .flat_map(story)
+                    .chain(finding.next_steps())
+                    .chain(self.guesses.clone())
+                    .collect(),
                 ..case(finding.named.failure.id())
             });
         }

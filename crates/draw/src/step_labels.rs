@@ -79,6 +79,7 @@ fn task_name(task: TaskMove) -> &'static str {
         TaskMove::Unlock => "unlock",
         TaskMove::WakeUp => "renewer wakes up",
         TaskMove::Check => "renewer reads flag",
+        TaskMove::CheckDeadline => "renewer reads clock",
         TaskMove::Send => "renewer sends",
         TaskMove::Quit => "renewer ends",
         TaskMove::Cancel => "cancel",

@@ -94,6 +94,7 @@ impl Outcome {
     pub(crate) fn new(verdict: &Verdict, description: &Description, method: String) -> Outcome {
         let mut scope = vec![method, premises(description)];
         scope.extend(verdict.idle_denials(&description.policy));
+        scope.extend(description.guesses().filter(|_| verdict.status() == Status::Fails));
         Outcome { status: verdict.status(), scope, ..Outcome::partial(verdict, description) }
     }
 }

@@ -94,7 +94,8 @@ impl Scope {
     /// wait for a renewer that sleeps, whose last renewal may store the key again.
     fn time_to_settle(&self) -> Span {
         let interval = self.settings().renew_every;
-        self.tasks().sleep.unwrap_or(interval) + 2 * interval + self.key_lifetime()
+        let backoff = self.tasks().backoff.map_or(0, |it| it.longest);
+        self.tasks().sleep.unwrap_or(interval) + 2 * interval + backoff + self.key_lifetime()
     }
 }
 

@@ -69,7 +69,10 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         }
         // A renewal times out by its age, which may exceed the TTL.
         let timeout = scope.settings().renewal_timeout.unwrap_or(0);
-        let oldest = I::at(-timeout.max(scope.longest_ttl() + 1));
+        // For work that waits, the age of the acquisition decides when the first two renewals are due.
+        let two_turns =
+            if scope.tasks().calls.suspends_work { 2 * scope.settings().renew_every } else { 0 };
+        let oldest = I::at(-timeout.max(two_turns).max(scope.longest_ttl() + 1));
         for (client, guards) in self.clients.iter_mut().zip(&mut self.guarded_until) {
             if client.now == origin {
                 continue;

@@ -173,8 +173,8 @@ impl<I: WorldTime> Client<I> {
     }
 
     /// Whether the program ignores replies to `command`, now and later.
-    pub fn ignores(&self, command: Command) -> bool {
-        with_program!(&self.program, it => it.ignores(command, self.renewals_left))
+    pub fn ignores(&self, scope: &Scope, command: Command) -> bool {
+        with_program!(&self.program, it => it.ignores(scope, command, self.renewals_left))
     }
 
     /// Whether lease `generation` is over and all its releases are acknowledged.

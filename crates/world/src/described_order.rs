@@ -48,7 +48,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         }
         let renewals_left = self.clients[usize::from(c)].renewals_left;
         let is_waiting = |tasks: &TaskClient<I>| {
-            tasks.awaits_release_at(n) && !tasks.may_renew_again(renewals_left)
+            tasks.awaits_release_at(n) && !tasks.may_renew_again(scope, renewals_left)
         };
         let fits =
             |other: Message| (other.command() == Command::Release) == other.answer().is_none();
@@ -57,16 +57,14 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
     }
 
     /// Resets budgets that cannot be used any more, and history that no property will read.
-    pub(crate) fn forget_what_is_over(&mut self, scope: &Scope) {
+    pub fn forget_what_is_over(&mut self, scope: &Scope) {
         let mut may_stall = false;
         for client in &mut self.clients {
-            let (now, starts_left) = (client.now, client.starts_left);
-            let is_over = starts_left == 0 && client.only_cleans_up();
+            let is_over = client.starts_left == 0 && client.only_cleans_up();
             if is_over {
                 client.renewals_left = 0;
             }
-            let Program::Tasks(tasks) = &mut client.program else { continue };
-            tasks.forget_the_past(scope, now);
+            let Program::Tasks(tasks) = &client.program else { continue };
             may_stall |= tasks.may_take_a_turn(scope, client.renewals_left);
             // Each renewal starts without it.
             client.ghost.saw_other_value &= tasks.awaits_a_round();

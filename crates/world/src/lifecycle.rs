@@ -94,12 +94,23 @@ enum_table! {
     Join "join";
     /// Releases the lock and waits for the result.
     Release "release";
+    /// Lets one renewal interval pass, from the end of the last turn. The cancel flag interrupts it.
+    Wait "wait";
+    /// Ends the renewer if the lease has expired by the client's clock.
+    CheckDeadline "check_deadline";
 }
 
 impl Operation {
     /// What a renewer can do.
-    pub const OF_RENEWER: [Operation; 5] =
-        [Self::Sleep, Self::CheckFlag, Self::TakeMutex, Self::DropMutex, Self::Extend];
+    pub const OF_RENEWER: [Operation; 7] = [
+        Self::Sleep,
+        Self::Wait,
+        Self::CheckFlag,
+        Self::CheckDeadline,
+        Self::TakeMutex,
+        Self::DropMutex,
+        Self::Extend,
+    ];
     /// What a stop can do.
     pub const OF_STOP: [Operation; 6] =
         [Self::Cancel, Self::Sleep, Self::Join, Self::TakeMutex, Self::DropMutex, Self::Release];
@@ -146,6 +157,26 @@ enum_table! {
     KeepsRenewing "keeps_renewing";
 }
 
+/// The pause between a renewal that has ended in an error and the next one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Backoff {
+    /// The pause after the first error.
+    pub first: Span,
+    /// Each further error in a row doubles the pause, up to this time.
+    pub longest: Span,
+    /// Whether the cancel flag interrupts the pause.
+    pub ends_at_stop: bool,
+}
+
+impl Backoff {
+    /// The pause after so many errors in a row.
+    pub fn after(self, errors: u8) -> Span {
+        let factor = Span::saturating_pow(2, errors.saturating_sub(1).into());
+        self.first.saturating_mul(factor).min(self.longest)
+    }
+}
+
 /// The program of a [`TaskClient`](crate::task_client::TaskClient).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -160,6 +191,12 @@ pub struct Tasks {
     pub sleep: Option<Span>,
     /// What follows a failed renewal.
     pub on_failure: OnFailure,
+    /// What follows instead if the servers have not refused the renewal, as after a timeout.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on_error: Option<OnFailure>,
+    /// When the renewer tries again after such an error; `None` for its next turn.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backoff: Option<Backoff>,
     /// How the library behaves.
     pub calls: Calls,
     /// The name of the library, if a description has changed the calls by which it is recognized.
@@ -174,6 +211,8 @@ impl Default for Tasks {
             stop: Vec::new(),
             sleep: None,
             on_failure: OnFailure::Continue,
+            on_error: None,
+            backoff: None,
             calls: Calls::default(),
             library: None,
         }
@@ -269,7 +308,7 @@ impl Calls {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{list}: {problem}")]
 pub struct TasksError {
-    /// `renewer`, `stop` or `calls`.
+    /// `renewer`, `stop`, `backoff` or `calls`.
     pub list: &'static str,
     /// The rule that it breaks, and what to do.
     pub problem: String,
@@ -285,9 +324,16 @@ impl Tasks {
         validate(&self.renewer, &Operation::OF_RENEWER, Operation::Extend)
             .map_err(of("renewer"))?;
         validate(&self.stop, &Operation::OF_STOP, Operation::Release).map_err(of("stop"))?;
-        if self.renewer[1..].contains(&Operation::Sleep) {
-            let problem = "\"sleep\" is the wait between two renewals; make it the first step";
-            return Err(of("renewer")(problem.to_owned()));
+        let is_pause = |it: &&Operation| matches!(it, Operation::Sleep | Operation::Wait);
+        if let Some(pause) = self.renewer[1..].iter().find(is_pause) {
+            return Err(of("renewer")(format!(
+                "{:?} is the wait between two renewals; make it the first step",
+                pause.name()
+            )));
+        }
+        if self.backoff.is_some_and(|it| !(1..=it.longest).contains(&it.first)) {
+            let problem = "must be positive, and at most max_backoff; change one of them";
+            return Err(of("backoff")(problem.to_owned()));
         }
         let mut from_release = self.stop.iter().skip_while(|it| **it != Operation::Release);
         if from_release.any(|it| *it == Operation::Sleep) {
@@ -304,6 +350,16 @@ impl Tasks {
     /// Whether the renewer sleeps between its turns, so that the cancel flag does not wake it.
     pub(crate) fn renewer_sleeps(&self) -> bool {
         self.renewer.first() == Some(&Operation::Sleep)
+    }
+
+    /// Whether the time until a turn counts from the end of the last one. Otherwise, a ticker starts the turns.
+    pub(crate) fn renewer_pauses(&self) -> bool {
+        matches!(self.renewer.first(), Some(Operation::Sleep | Operation::Wait))
+    }
+
+    /// What follows a renewal that has failed without being refused.
+    pub fn after_error(&self) -> OnFailure {
+        self.on_error.unwrap_or(self.on_failure)
     }
 
     /// Whether the stop can have to wait for the renewer.

@@ -60,6 +60,7 @@ fn step_text<I: WorldTime, const N: usize, const C: usize>(
             TaskMove::Unlock => format!("c{c} unlocks"),
             TaskMove::WakeUp => format!("c{c}'s renewer wakes up"),
             TaskMove::Check => format!("c{c}'s renewer reads the held flag"),
+            TaskMove::CheckDeadline => format!("c{c}'s renewer reads the clock"),
             TaskMove::Send => format!("c{c}'s renewer continues"),
             TaskMove::Quit => format!("c{c}'s renewer sees the cancel flag and ends"),
             TaskMove::Cancel => format!("c{c} sets the cancel flag"),

@@ -50,7 +50,8 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         let violations = self.violations;
         for c in 0..C as u8 {
             let client = &self.clients[usize::from(c)];
-            if !client.paused && client.may_have_invisible_steps() {
+            // Whether work counts as outlasting its lease can depend on the replies that it still awaits.
+            if !client.paused && client.may_have_invisible_steps() && !client.overruns(scope) {
                 for n in 0..N as u8 {
                     while self.take_invisible_step(scope, c, n) {}
                 }
@@ -70,7 +71,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             pipe.get(index.into()).is_some_and(|message| {
                 if is_reply {
                     client.only_cleans_up()
-                        || client.ignores(message.command())
+                        || client.ignores(scope, message.command())
                         || message.is_abandoned()
                         || self.only_acknowledges(scope, c, message)
                 } else {

@@ -94,7 +94,7 @@ pub trait ClientProgram<I: WorldTime>: Copy {
     }
 
     /// Whether a reply to `command` has no effect, now or later.
-    fn ignores(&self, _command: Command, _renewals_left: u8) -> bool {
+    fn ignores(&self, _scope: &Scope, _command: Command, _renewals_left: u8) -> bool {
         false
     }
 

@@ -388,7 +388,7 @@ impl Property {
             Property::ReleasesSent => scope.lifecycle == Lifecycle::Joined,
             Property::RenewalsRetried => {
                 scope.lifecycle == Lifecycle::Joined && retries_renewals(scope)
-                    || scope.renews() && scope.tasks().on_failure == OnFailure::Quit
+                    || scope.renews() && [scope.tasks().on_failure, scope.tasks().after_error()].contains(&OnFailure::Quit)
                     // Work that ends with its lease may go without renewals.
                     && scope.settings().work_ends != Some(WorkEnds::AtExpiry)
             }

@@ -278,6 +278,11 @@ impl Default for Settings {
 impl Settings {
     /// All durations that are set, each with the name of its field.
     pub fn durations(&mut self) -> Vec<(&'static str, &mut Span)> {
+        let (sleep, backoff) = match &mut self.tasks {
+            Some(tasks) => (tasks.sleep.as_mut(), tasks.backoff.as_mut()),
+            None => (None, None),
+        };
+        let (backoff, max_backoff) = backoff.map(|it| (&mut it.first, &mut it.longest)).unzip();
         let fields = [
             ("ttl", Some(&mut self.ttl)),
             ("drift_floor", Some(&mut self.drift_floor)),
@@ -291,7 +296,9 @@ impl Settings {
             ("restart_delay", Some(&mut self.restart_delay)),
             ("replica_clock_ahead", Some(&mut self.replica_clock_ahead)),
             ("max_ttl", self.max_ttl.as_mut()),
-            ("sleep", self.tasks.as_mut().and_then(|tasks| tasks.sleep.as_mut())),
+            ("sleep", sleep),
+            ("backoff", backoff),
+            ("max_backoff", max_backoff),
         ];
         let of_roles = self.roles.iter_mut().map(|role| ("ttl", role.ttl.as_mut()));
         fields.into_iter().chain(of_roles).filter_map(|(name, span)| Some((name, span?))).collect()

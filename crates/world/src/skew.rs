@@ -2,6 +2,7 @@
 
 use leasehold_protocol::{Drift, Span};
 
+use crate::lifecycle::Operation;
 use crate::scope::Settings;
 
 const MILLION: i128 = 1_000_000;
@@ -50,11 +51,22 @@ impl Settings {
         self.ttl - ends.fold(self.validity(), Span::min)
     }
 
-    /// A library that suspends the work for each renewal runs it once more after a late reply.
+    /// The longest time from a request until the work rests for the next renewal, if anything limits that.
     fn work_is_suspended_after(&self) -> Option<Span> {
-        let calls = &self.tasks.as_ref()?.calls;
-        let latest = self.renew_every.max(self.node_timeout).max(self.renewal_timeout?);
-        (calls.suspends_work && !calls.acquire_never_times_out).then_some(latest)
+        let tasks = self.tasks.as_ref().filter(|tasks| tasks.calls.suspends_work)?;
+        let renews = self.roles.iter().all(|role| role.renewals > 0);
+        // A renewer can stall before any step, and its next turn is then late by any time.
+        let has_later_step = tasks.renewer.last() != Some(&Operation::Extend);
+        if !renews || has_later_step || tasks.calls.acquire_never_times_out {
+            return None;
+        }
+        let latest_reply = self.node_timeout.max(self.renewal_timeout?);
+        // A ticker runs during the call, but the work still runs once after a late reply.
+        Some(if tasks.renewer_pauses() {
+            latest_reply + self.renew_every
+        } else {
+            latest_reply.max(self.renew_every)
+        })
     }
 }
 

@@ -9,7 +9,7 @@
 //! take c0, drop c0  ... takes or drops the mutex     enter c0         ... takes the mutex
 //! cancel c0         ... sets the cancel flag         leave c0         ... drops it
 //! join c0           ... has waited for the renewer   abort c0         c0 stops after a failure
-//! retry c0          ... tries again with its token
+//! retry c0          ... tries again with its token   clock c0         its renewer reads the clock
 //! handover c0       c0 hands its lease over          adopt c1         c1 starts with the ticket
 //! run c0 n1 #0      n1 runs message 0 from c0        reply c0 n1 #0   c0 receives its reply
 //! reset c0 n1       the connection fails             connect c0 n1    c0 reconnects to n1
@@ -193,10 +193,17 @@ enum_table! {
     Abort "abort";
     /// The library tries again to acquire the lock, with the same token.
     Retry "retry";
+    /// The renewer compares its clock with the end of the lease.
+    CheckDeadline "clock";
 }
 
 impl TaskMove {
     /// The steps within a turn of the renewer. It can stall before each.
-    pub const OF_TURN: [TaskMove; 4] =
-        [Self::Check, Self::Send, Self::RenewerTakesMutex, Self::RenewerDropsMutex];
+    pub const OF_TURN: [TaskMove; 5] = [
+        Self::Check,
+        Self::Send,
+        Self::RenewerTakesMutex,
+        Self::RenewerDropsMutex,
+        Self::CheckDeadline,
+    ];
 }

@@ -48,6 +48,8 @@ struct Tries {
     has_another: bool,
     /// Whether the caller has left, while the library goes on acquiring.
     is_abandoned: bool,
+    /// How many renewals in a row have ended in an error. It stays 0 for a renewer that treats all failures alike.
+    errors: u8,
 }
 
 impl Hash for Tries {
@@ -55,6 +57,9 @@ impl Hash for Tries {
     fn hash<H: Hasher>(&self, state: &mut H) {
         if *self != Tries::default() {
             (self.owed, self.has_another, self.is_abandoned).hash(state);
+        }
+        if self.errors > 0 {
+            self.errors.hash(state);
         }
     }
 }
@@ -164,10 +169,12 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
             || self.previous_renewal.0.is_open() && current.checked_sub(sender) == Some(1)
     }
 
-    fn ignores(&self, command: Command, renewals_left: u8) -> bool {
+    fn ignores(&self, scope: &Scope, command: Command, renewals_left: u8) -> bool {
         match command {
             Command::Set => self.main != Main::Acquiring,
-            Command::Extend => self.renewer != Renewer::InFlight && !self.may_extend(renewals_left),
+            Command::Extend => {
+                self.renewer != Renewer::InFlight && !self.may_extend(scope, renewals_left)
+            }
             Command::Release | Command::Kill => false,
         }
     }
@@ -219,7 +226,10 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
             TaskMove::DropMutex => stop(Operation::DropMutex),
             TaskMove::Unlock => stop(Operation::Release),
             // If the timer and the cancel flag are ready at the same time, either may come first.
-            TaskMove::WakeUp => self.tick_due(now, renewals_left),
+            TaskMove::WakeUp => {
+                self.tick_due(now, renewals_left) || self.may_end_backoff(scope, renewals_left)
+            }
+            TaskMove::CheckDeadline => renewer(Operation::CheckDeadline),
             TaskMove::Check => renewer(Operation::CheckFlag),
             TaskMove::RenewerTakesMutex => renewer(Operation::TakeMutex),
             TaskMove::RenewerDropsMutex => renewer(Operation::DropMutex),
@@ -271,6 +281,7 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
             | TaskMove::Unlock => self.continue_stop(scope, now, &mut action),
             TaskMove::WakeUp => self.wake_up(scope, now),
             TaskMove::Check
+            | TaskMove::CheckDeadline
             | TaskMove::RenewerTakesMutex
             | TaskMove::RenewerDropsMutex
             | TaskMove::Send => self.continue_renewer(scope, now, &mut action),
@@ -332,6 +343,9 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
     }
 
     fn without_dead(mut self, scope: &Scope, renewals_left: u8) -> Self {
+        if scope.is_custom() {
+            self.forget_the_past(scope, I::default());
+        }
         if self.main != Main::Working {
             self.valid_until = I::default();
         }
@@ -344,8 +358,11 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
         if renewals_left == 0 || self.renewer == Renewer::Off {
             self.timer_at = I::default();
         }
-        if !self.may_extend(renewals_left) || self.renewer == Renewer::Off {
+        if !self.may_extend(scope, renewals_left) || self.renewer == Renewer::Off {
             self.pending = NodeSet::EMPTY;
+        }
+        if self.renewer == Renewer::Off && self.main != Main::Working {
+            self.tries.errors = 0;
         }
         self
     }

@@ -75,7 +75,8 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         effects: &mut Effects<I>,
     ) -> bool {
         let client = &self.clients[usize::from(c)];
-        let is_awaited = reply.generation() == client.generation && !client.ignores(Command::Set);
+        let is_awaited =
+            reply.generation() == client.generation && !client.ignores(scope, Command::Set);
         let sent = match effects.half {
             _ if reply.answer() != Some(Answer::Done) => return false,
             Some(Half::Setnx) if is_awaited => &mut effects.sent.set,

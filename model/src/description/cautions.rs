@@ -1,6 +1,6 @@
 //! What a verdict does not cover, although it can harm the lock.
 
-use leasehold_failures::is_same_name;
+use leasehold_failures::{LockFailure, is_same_name};
 use leasehold_protocol::Span;
 
 use super::fields::{Field, Result};
@@ -22,7 +22,7 @@ pub struct Caution {
 
 impl Caution {
     /// The identifier of each kind, and what it means.
-    pub const KINDS: [(&str, &str); 6] = [
+    pub const KINDS: [(&str, &str); 8] = [
         (
             "contradicting_fields",
             "Two fields of the description cannot both be true. The warning says which one was \
@@ -53,6 +53,17 @@ impl Caution {
             "`leasehold init` could not observe some values, and has listed their fields in `assumed`. \
              Compare each with your code, correct it if necessary, and remove it from that list.",
         ),
+        (
+            "found_in_the_program",
+            "`leasehold init` has seen your program fail, and has listed the errors in `found`. A \
+             description cannot state every mistake, and one can hide another. Fix the program, and \
+             remove the list when `leasehold test` passes.",
+        ),
+        (
+            "retries_not_checked",
+            "The model has no further tries for an acquisition in two commands, so the verdict is for \
+             one try. Acquire with one command, set acquire = \"set_nx_px\", and check again.",
+        ),
     ];
 
     /// Its name in text and in `allow`.
@@ -60,18 +71,36 @@ impl Caution {
         self.name.replace(' ', "_")
     }
 
-    /// Reads the list `assumed`, which may only name fields that the file sets.
+    /// Reads the list `found`.
+    pub(super) fn of_found_errors(file: &Field<'_>) -> Result<Option<Caution>> {
+        let list = file.get("found");
+        let id = |item: &Field<'_>| {
+            let failure = item.as_str().and_then(LockFailure::named).map(LockFailure::id);
+            failure
+                .ok_or_else(|| item.invalid("is no failure; `leasehold explain` lists their names"))
+        };
+        let ids = list.items()?.iter().flatten().map(id).collect::<Result<Vec<_>>>()?;
+        let text = format!(
+            "`init` saw the program fail with {}. Remove `found` when `leasehold test` passes",
+            ids.join(", ")
+        );
+        Ok((!ids.is_empty()).then(|| Caution {
+            name: "found in the program",
+            line: list.line(),
+            text,
+        }))
+    }
+
+    pub(super) fn of_unchecked_retries(retries: &Field<'_>) -> Caution {
+        let text = "calls.retries is not checked for the acquisition until acquire = \"set_nx_px\"; further \
+                    tries can give two holders";
+        Caution { name: "retries not checked", line: retries.line(), text: text.to_owned() }
+    }
+
+    /// Reads the list `assumed`.
     pub(super) fn of_assumed_values(file: &Field<'_>) -> Result<Option<Caution>> {
         let list = file.get("assumed");
-        let mut values = Vec::new();
-        for item in list.items()?.unwrap_or_default() {
-            let is_set = |name: &&str| {
-                name.split('.').fold(file.clone(), |table, part| table.get(part)).is_set()
-            };
-            let rule =
-                "is no field of this file; write a name such as \"lifecycle.stop\", or remove it";
-            values.push(item.as_str().filter(is_set).ok_or_else(|| item.invalid(rule))?);
-        }
+        let values = listed_fields(file, "assumed")?;
         let text = format!(
             "assumed: {}. Compare each with your code, and then remove it from `assumed`",
             values.join(", ")
@@ -89,6 +118,17 @@ impl Caution {
     }
 }
 
+/// Reads a list that may only name fields which the file sets.
+pub(super) fn listed_fields(file: &Field<'_>, list: &str) -> Result<Vec<String>> {
+    let is_set =
+        |name: &&str| name.split('.').fold(file.clone(), |table, part| table.get(part)).is_set();
+    let rule = "is no field of this file; write a name such as \"lifecycle.stop\", or remove it";
+    let name = |item: &Field<'_>| {
+        item.as_str().filter(is_set).map(str::to_owned).ok_or_else(|| item.invalid(rule))
+    };
+    file.get(list).items()?.iter().flatten().map(name).collect()
+}
+
 impl Description {
     /// The assumption about the work, if the file leaves that open. It belongs right after the verdict.
     pub fn assumption(&self) -> Option<Caution> {
@@ -102,7 +142,21 @@ impl Description {
 
     /// Whether a pass rests on something that nobody has confirmed, so that it is only partly checked.
     pub fn has_assumptions(&self) -> bool {
-        self.assumes_end_of_work() || self.has_assumed_values()
+        self.assumes_end_of_work() || self.has_assumed_values() || self.has_gaps()
+    }
+
+    /// Whether the file says something about the program that no search covers.
+    pub fn has_gaps(&self) -> bool {
+        !self.gaps.is_empty()
+    }
+
+    /// What the reader of a failure must know if some fields were not observed.
+    pub fn guesses(&self) -> Option<String> {
+        (!self.not_observed.is_empty()).then(|| format!(
+            "An error may rest on a guess. These fields were not observed, and got their unsafe \
+             values: {}. Correct them from your code, and remove them from `not_observed`.",
+            self.not_observed.join(", ")
+        ))
     }
 
     /// Whether the file lists any field as `assumed`.
@@ -141,6 +195,7 @@ impl Description {
         });
         self.assumed_values
             .iter()
+            .chain(&self.gaps)
             .chain(&self.contradictions)
             .cloned()
             .chain(self.late_renewal())

@@ -12,6 +12,7 @@ pub(super) fn settle(
     tasks: &mut Tasks,
 ) -> Result<Vec<Caution>> {
     let mut cautions = after_failed_renewal(file, work_ends, tasks);
+    cautions.extend(after_error(file, work_ends, tasks));
     cautions.extend(number_of_tries(file, tasks)?);
     cautions.extend(fail_fast(file, tasks)?);
     Ok(cautions)
@@ -56,6 +57,15 @@ fn after_failed_renewal(
         cautions.extend(overruled(&on_failure, "work_ends = \"never\"", goes_on));
     }
     cautions
+}
+
+/// Work that ends only when it is done does not listen to its renewer.
+fn after_error(file: &Field<'_>, work_ends: Option<WorkEnds>, tasks: &Tasks) -> Option<Caution> {
+    if tasks.on_error != Some(OnFailure::Stop) || work_ends != Some(WorkEnds::Never) {
+        return None;
+    }
+    let on_error = file.get("lifecycle").get("on_error");
+    overruled(&on_error, "work_ends = \"never\"", "the work goes on after an error")
 }
 
 fn number_of_tries(file: &Field<'_>, Tasks { calls, .. }: &mut Tasks) -> Result<Option<Caution>> {

@@ -12,7 +12,7 @@ const LONGEST: Duration = Duration::from_secs(24 * 3_600);
 
 /// The table of some fields that are easily put elsewhere.
 const HOMES: [(&str, &[&str]); 4] = [
-    ("lifecycle", &["work_ends", "on_failure", "stop", "renewer", "sleep"]),
+    ("lifecycle", &super::lifecycle::FIELDS),
     ("timeouts", &["command"]),
     (
         "options",

@@ -7,6 +7,7 @@ mod contradictions;
 mod fields;
 mod home_made;
 mod identify;
+mod lifecycle;
 mod parse;
 mod policy;
 mod possible;
@@ -18,7 +19,7 @@ mod ticks;
 mod usage;
 
 use leasehold_protocol::Span;
-use leasehold_world::lifecycle::{Calls, OnFailure, Operation, WorkEnds};
+use leasehold_world::lifecycle::{Backoff, Calls, OnFailure, Operation, WorkEnds};
 use leasehold_world::{LockFailure, Named, Property, Scope, Settings, Skew, Trace, enum_table};
 
 use home_made::HomeMade;
@@ -29,6 +30,7 @@ pub use fields::{InvalidFile, format_duration, parse_duration, read_duration};
 pub use identify::describe_clients;
 pub use policy::{Origin, Policy, Severity};
 pub use preset::{BuiltIn, Library, Preset};
+pub(crate) use remedy::ends_holder_in_between;
 pub use remedy::{remedy, sentence};
 pub use searches::Search;
 pub use template::template;
@@ -128,6 +130,10 @@ pub struct Description {
     contradictions: Vec<Caution>,
     /// Names the fields whose values nobody has confirmed yet.
     assumed_values: Option<Caution>,
+    /// The fields that have their unsafe value only because `init` could not observe them.
+    pub not_observed: Vec<String>,
+    /// What the file says about the program, and no search covers.
+    gaps: Vec<Caution>,
 }
 
 /// The lines of the fields that messages point to. A missing field has the line of its table.
@@ -237,6 +243,12 @@ impl Description {
         }
         if tasks.on_failure != OnFailure::Continue {
             text += &format!("; on failure: {}", tasks.on_failure.name());
+        }
+        text.extend(tasks.on_error.map(|it| format!("; on error: {}", it.name())));
+        if let Some(Backoff { first, longest, ends_at_stop }) = tasks.backoff {
+            text += &format!("; backoff: {}", format_duration(first));
+            text.extend((longest > first).then(|| format!(" to {}", format_duration(longest))));
+            text.extend((!ends_at_stop).then_some(", ignores the stop"));
         }
         match self.built_in() {
             _ if self.has_lifecycle => text,

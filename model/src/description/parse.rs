@@ -9,7 +9,7 @@ use leasehold_world::{
     Faults, Lifecycle, LockFailure, Named, Property, Role, Scope, ScopeError, Settings,
 };
 
-use super::cautions::Caution;
+use super::cautions::{Caution, listed_fields};
 use super::fields::{Field, InvalidFile, Result, document, format_duration};
 use super::{
     BuiltIn, Description, Fault, HomeMade, Library, Lines, Policy, Preset, VERSION, Work,
@@ -22,7 +22,7 @@ const MAX_BYTES: usize = 64 << 10;
 /// The library's default for the restart guard.
 const MAX_TTL: Span = 30_000 * MS;
 
-pub(super) const FIELDS: [&str; 13] = [
+pub(super) const FIELDS: [&str; 15] = [
     "version",
     "library",
     "nodes",
@@ -30,6 +30,8 @@ pub(super) const FIELDS: [&str; 13] = [
     "renew_every",
     "faults",
     "assumed",
+    "not_observed",
+    "found",
     "clocks",
     "lifecycle",
     "timeouts",
@@ -78,10 +80,17 @@ impl FromStr for Description {
         let faults = faults(&file.get("faults"), &settings)?;
         let calls = file.get("calls");
         let changes = super::calls::read(&calls, library, &faults, &mut settings)?;
-        let contradictions = match &mut settings.tasks {
-            Some(tasks) => super::contradictions::settle(&file, settings.work_ends, tasks)?,
-            None => Vec::new(),
-        };
+        let mut contradictions = Vec::new();
+        let mut gaps = Vec::from_iter(Caution::of_found_errors(&file)?);
+        if let Some(tasks) = &mut settings.tasks {
+            contradictions = super::contradictions::settle(&file, settings.work_ends, tasks)?;
+            super::lifecycle::ensure_fits(&lifecycle, tasks, settings.work_ends)?;
+            // The model has no further tries for an acquisition in two commands.
+            if tasks.calls.sets_ttl_separately && tasks.calls.retries_acquisition {
+                tasks.calls.retries_acquisition = false;
+                gaps.push(Caution::of_unchecked_retries(&calls.get("retries")));
+            }
+        }
         let scope = Scope::new(settings).map_err(|error| locate(&file, &error))?;
         let line_if_set = |field: Field<'_>| field.is_set().then(|| field.line());
         let mut description = Description {
@@ -95,6 +104,8 @@ impl FromStr for Description {
             changed_calls: changes.summary,
             contradictions,
             assumed_values: Caution::of_assumed_values(&file)?,
+            not_observed: listed_fields(&file, "not_observed")?,
+            gaps,
             policy: policy(&file.get("properties"), preset)?,
             lines: Lines {
                 library: file.get("library").line(),
@@ -193,7 +204,8 @@ fn other_library(
     calls: &Calls,
     settings: &mut Settings,
 ) -> Result<()> {
-    let mut tasks = Tasks { calls: calls.clone(), ..lifecycle(&file.get("lifecycle"))? };
+    let mut tasks =
+        Tasks { calls: calls.clone(), ..super::lifecycle::read(&file.get("lifecycle"))? };
     match &preset.built_in {
         Some(BuiltIn { name, work: Work::Apart, .. }) if has_lifecycle(file) => {
             let problem = format!("only {name} can renew this lock; remove all but work_ends");
@@ -262,32 +274,6 @@ fn use_built_in(
     tasks.calls.suspends_work = *work == Work::Suspended;
     settings.work_ends = Some(WorkEnds::OnFailure);
     Ok(())
-}
-
-/// What the file leaves out is as in `detached`: a default that passed would say nothing about the
-/// user's code.
-fn lifecycle(table: &Field<'_>) -> Result<Tasks> {
-    if table.as_str().is_some() {
-        let presets = [Lifecycle::Detached, Lifecycle::Sleep, Lifecycle::DoubleCheck];
-        let named = table.choice(&presets, Lifecycle::name)?;
-        return Ok(named.and_then(Lifecycle::preset).unwrap_or_default());
-    }
-    table.has_only(&["renewer", "stop", "sleep", "on_failure", "work_ends"])?;
-    let default = Lifecycle::Detached.preset().unwrap_or_default();
-    let renewer = table.get("renewer").list(&Operation::OF_RENEWER, Operation::name)?;
-    let stop = table.get("stop").list(&Operation::OF_STOP, Operation::name)?;
-    let on_failure = table.get("on_failure").choice(&OnFailure::ALL, OnFailure::name)?;
-    let tasks = Tasks {
-        renewer: renewer.unwrap_or(default.renewer),
-        stop: stop.unwrap_or(default.stop),
-        sleep: table.get("sleep").duration()?,
-        on_failure: on_failure.unwrap_or(default.on_failure),
-        ..Tasks::default()
-    };
-    if tasks.sleep.is_some() && !tasks.stop.contains(&Operation::Sleep) {
-        return Err(table.get("sleep").error("has no effect; add \"sleep\" to stop, or remove it"));
-    }
-    Ok(tasks)
 }
 
 fn renewal(file: &Field<'_>, settings: &mut Settings) -> Result<()> {
@@ -388,12 +374,7 @@ fn locate(file: &Field<'_>, error: &ScopeError) -> InvalidFile {
             format_duration(validity)
         ))
     };
-    if matches!(error, ScopeError::Tasks(error) if error.list == "calls") {
-        file.get("calls").get("retries").invalid(
-            "is not possible with acquire = \"setnx_then_expire\", which is the default; set \
-             acquire = \"set_nx_px\" in [options], or remove this",
-        )
-    } else if let ScopeError::Tasks(error) = error {
+    if let ScopeError::Tasks(error) = error {
         file.get("lifecycle").get(error.list).error(&error.problem)
     } else if let ScopeError::Config(ConfigError::RenewsTooLate { validity, .. }) = *error {
         too_long(file.get("renew_every"), validity, "a third of the TTL is customary")

@@ -1,5 +1,6 @@
 //! Who is to blame for a violation, and whether it fails a check.
 
+use leasehold_protocol::Extend;
 use leasehold_world::lifecycle::OnCancel;
 use leasehold_world::{LockFailure, Property, PropertySet, Scope, Trace, failure_of};
 use serde::Serialize;
@@ -61,6 +62,12 @@ impl Policy {
                 calls.acquire_leaves_keys || calls.on_cancel == Some(OnCancel::LeavesKey);
             self.limits.extend(leaves_keys.then_some(Property::NoLeftover));
             self.limits.extend([Property::TrueCause, Property::TimelyGrant]);
+            // Work that waits for its renewal goes on after any success. So a renewal that stores a missing key hides
+            // another holder from it, and no library is to blame. Other work has ended by then, or outlasts its lease,
+            // which is an error of its own.
+            if calls.suspends_work && scope.config.extend() == Extend::TouchOrSet {
+                self.limits.retain(|limit| *limit != Property::Continuity);
+            }
         }
     }
 

@@ -56,6 +56,13 @@ pub fn remedy(
     format!("{} {detail}", named.remedy())
 }
 
+/// Whether a [`remedy`] changes one of the two fields that make `holder_in_between` an error.
+pub(crate) fn ends_holder_in_between(remedy: &str) -> bool {
+    ["work_ends = \"at_expiry\"", "renewal = \"compare\""]
+        .iter()
+        .any(|field| remedy.contains(field))
+}
+
 fn change(
     property: Property,
     named: Named,
@@ -130,9 +137,11 @@ fn change(
         Property::NoOrphan if !is_ours => {
             "If your library does neither, let other clients keep trying for longer than one TTL."
         }
-        Property::NoZombie | Property::Continuity
-            if scope.config.extend() == Extend::TouchOrSet =>
-        {
+        Property::Continuity if scope.config.extend() == Extend::TouchOrSet => {
+            "Or renew only a key that exists. In the description: turn set_nx_on_extend off, or set \
+             renewal = \"compare\""
+        }
+        Property::NoZombie if scope.config.extend() == Extend::TouchOrSet => {
             "In the description: turn set_nx_on_extend off, or set renewal = \"compare\""
         }
         Property::NoAbandonedRenewer => {
@@ -151,6 +160,9 @@ fn change(
         _ if named.cause == Some(LockFailure::ReleasedByFailedRenewal) => {
             "This library's function `using` does no work during a renewal. To check that, remove \
              [lifecycle] and renew_every."
+        }
+        Property::RenewalsRetried if scope.tasks().on_error.is_some() => {
+            "In the description: on_failure and on_error = \"stop\" or \"continue\""
         }
         Property::RenewalsRetried if scope.is_custom() => {
             "In the description: on_failure = \"stop\" or \"continue\""

@@ -4,14 +4,14 @@
 //! some of them.
 
 use leasehold_world::lifecycle::WorkEnds;
-use leasehold_world::{Faults, Property, PropertySet, Role, Settings, counted};
+use leasehold_world::{Faults, Property, PropertySet, Role, Scope, Settings, counted};
 
 use super::clocks::ExpiringEarly;
 use super::{Description, Fault};
+use crate::guarantees::guaranteed_by_servers;
 
-/// The most nodes on which further tries and the faults of the Redis client are searched. Three have a
-/// minority.
-const MOST_NODES_WITH_RETRIES: u8 = 3;
+/// The fewest nodes that have a minority. Further tries and the faults of the Redis client are searched on no more.
+const NODES_WITH_A_MINORITY: u8 = 3;
 
 /// One search of the model checker.
 #[derive(Clone, Debug)]
@@ -104,6 +104,11 @@ impl Search {
         // A cancelled acquisition is a stop too, and a fault of the file has to happen.
         let needs_stop =
             !open.without(Search::OF_HOLDER).is_empty() || self.settings.faults.cancels > 0;
+        // Where an argument shows that the majority lasts, three nodes test that argument as well as more do.
+        let is_argued = |scope| open.without(guaranteed_by_servers(&scope)).is_empty();
+        if Scope::new(self.settings.clone()).is_ok_and(is_argued) {
+            self.settings.nodes = self.settings.nodes.min(NODES_WITH_A_MINORITY);
+        }
         if let [only @ Role { starts: 1, .. }] = &mut self.settings.roles[..]
             && !needs_stop
         {
@@ -187,8 +192,16 @@ impl Description {
             usual.iter().copied().filter(|it| !self.faults.contains(it)).collect();
 
         let pair = Search::two_clients(&given, [2, 0]);
-        let mut searches = pair.with_each(&self.faults);
-        searches.extend(self.faults.is_empty().then_some(pair));
+        // These two faults multiply the states of each real client. Rivals can do all that a second one can.
+        let has_rivals =
+            self.scope.is_custom() && self.scope.tasks().calls.are_atomic_and_compare();
+        let (with_rivals, with_pair): (Vec<Fault>, Vec<Fault>) = self
+            .faults
+            .iter()
+            .partition(|it| has_rivals && matches!(it, Fault::Pause | Fault::Resend));
+        let mut searches = pair.with_each(&with_pair);
+        searches.extend(with_pair.is_empty().then_some(pair));
+        searches.extend(Search::any_number(&given, 1, 2).with_each(&with_rivals));
 
         if !self.scope.tasks().calls.are_atomic_and_compare() {
             // Rivals never change the key of another client, but these clients can.
@@ -215,7 +228,7 @@ impl Description {
         if given.nodes > 1 {
             searches.extend(self.faults.is_empty().then_some(all_nodes));
             let mut some_nodes =
-                Search::any_number(&given, given.nodes.min(MOST_NODES_WITH_RETRIES), 1);
+                Search::any_number(&given, given.nodes.min(NODES_WITH_A_MINORITY), 1);
             some_nodes.only_confirms = true;
             // The searches above have stalls: on one node together with all this.
             some_nodes.settings.faults.stalls = 0;

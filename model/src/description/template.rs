@@ -6,10 +6,11 @@ use super::{Library, Preset, VERSION, Work, format_duration};
 const RENEWER_AND_STOP: &str = r#"# What your code does when its work is done: cancel, sleep, join, take_mutex, drop_mutex, release.
 # If it waits for the renewer to end, write ["cancel", "join", "release"].
 stop = ["cancel", "release"]
-# What the renewer does at each turn: sleep, check_flag, take_mutex, drop_mutex, extend.
+# What the renewer does at each turn: sleep, wait, check_flag, check_deadline, take_mutex, drop_mutex, extend.
 renewer = ["extend"]
 # After a failed renewal it may "continue", "quit" while the work goes on, or "stop" the work.
 on_failure = "continue"
+# If it treats an error or a timeout differently from a refusal, add on_error, and its pause as backoff.
 "#;
 
 const WORK: &str = r#"# If the lease is lost, the work ends "at_expiry" by your own clock, "on_failure" of a renewal, or "never".

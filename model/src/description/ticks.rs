@@ -66,12 +66,22 @@ impl TickMapping {
     pub fn apply(&self, settings: &Settings) -> Settings {
         let mut mapped = Settings { drift_ppm: 0, drift_floor: 0, ..settings.clone() };
         for (field, span) in mapped.durations().into_iter().filter(|(_, span)| **span > 0) {
+            if matches!(field, "backoff" | "max_backoff") {
+                *span = self.ticks_of_at_least(*span);
+                continue;
+            }
             let known = self.0.iter().find(|it| it.micros == *span && it.fields.contains(&field));
             // Nothing reads the others, but they must be valid.
             let longest = self.0.last().filter(|_| field == "max_ttl");
             *span = known.or(longest).map_or(1, |it| it.ticks);
         }
         mapped
+    }
+
+    /// The checker tries every backoff up to the longest. So that can be rounded up, and needs no tick of its own.
+    fn ticks_of_at_least(&self, micros: Span) -> Span {
+        let above_all = self.0.last().map_or(1, |longest| longest.ticks + 1);
+        self.0.iter().find(|it| it.micros >= micros).map_or(above_all, |it| it.ticks)
     }
 }
 
@@ -87,7 +97,7 @@ fn is_joined(settings: &Settings) -> bool {
 fn is_read(settings: &Settings, field: &str) -> bool {
     let faults = settings.faults;
     match field {
-        "drift_floor" => false,
+        "drift_floor" | "backoff" | "max_backoff" => false,
         "renew_every" => renews(settings),
         "renew_retry" => renews(settings) && is_joined(settings),
         "release_within" => is_joined(settings),

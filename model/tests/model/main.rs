@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 
 mod agreement;
+mod backoff;
 mod calls;
 mod descriptions;
 mod failovers;

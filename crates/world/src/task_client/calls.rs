@@ -5,7 +5,7 @@ use leasehold_protocol::{Answer, Command, NodeSet, Round, Verdict, validity};
 use super::{Main, Renewer, TaskClient};
 use crate::action::Action;
 use crate::effects::Report;
-use crate::lifecycle::{OnFailure, WorkEnds};
+use crate::lifecycle::{OnFailure, Operation, WorkEnds};
 use crate::program::ClientProgram;
 use crate::scope::Scope;
 use crate::time::WorldTime;
@@ -47,9 +47,12 @@ impl<I: WorldTime> TaskClient<I> {
         waits_for_majority(scope, &self.round) && self.round.is_open() && is_answered(&self.round)
     }
 
-    /// Whether another extend can be sent.
-    pub(super) fn may_extend(&self, renewals_left: u8) -> bool {
-        renewals_left > 0 || self.tries.has_another || self.renewer == Renewer::Awake
+    /// Whether another extend can be sent. Reductions rely on this never becoming true again within a lease.
+    pub(super) fn may_extend(&self, scope: &Scope, renewals_left: u8) -> bool {
+        let rest_of_turn = || &scope.tasks().renewer[usize::from(self.renewer_done)..];
+        renewals_left > 0
+            || self.tries.has_another
+            || self.renewer == Renewer::Awake && rest_of_turn().contains(&Operation::Extend)
     }
 
     pub(super) fn send_renewal(&mut self, scope: &Scope, now: I, action: &mut Action<I>) {
@@ -145,6 +148,8 @@ impl<I: WorldTime> TaskClient<I> {
             self.renewer = Renewer::Awake;
             return;
         }
+        let is_refused = round.rules_out_quorum(scope.config.nodes(), quorum);
+        self.count_errors(scope, !extended && !is_refused);
         self.after_renewal(scope, now, extended);
         if self.renewer_gave_up(scope, OnFailure::Stop) {
             // The main task hears of the failure only when these releases have returned.
@@ -159,7 +164,7 @@ impl<I: WorldTime> TaskClient<I> {
                 self.valid_until = until;
             }
             Report::Extended { valid_until: until }
-        } else if round.rules_out_quorum(scope.config.nodes(), quorum) && reports_loss {
+        } else if is_refused && reports_loss {
             Report::AlreadyTaken
         } else {
             Report::RenewalFailed

@@ -4,7 +4,8 @@ use leasehold_protocol::Round;
 
 use super::{Main, PreviousRenewal, Renewer, Task, TaskClient};
 use crate::action::Action;
-use crate::lifecycle::{OnFailure, Operation};
+use crate::lifecycle::{Backoff, OnFailure, Operation};
+use crate::program::ClientProgram;
 use crate::scope::Scope;
 use crate::time::WorldTime;
 
@@ -13,12 +14,40 @@ impl<I: WorldTime> TaskClient<I> {
         self.renewer == Renewer::Waiting && renewals_left > 0 && self.timer_at <= now
     }
 
+    /// The pause that takes the place of the renewal interval, if the last renewal has ended in an error.
+    fn backoff(&self, scope: &Scope) -> Option<Backoff> {
+        scope.tasks().backoff.filter(|_| self.tries.errors > 0)
+    }
+
+    /// Ticks cannot tell one backoff from another, so the checker tries every pause up to the longest.
+    pub(super) fn may_end_backoff(&self, scope: &Scope, renewals_left: u8) -> bool {
+        let has_next_turn = self.renewer == Renewer::Waiting && renewals_left > 0;
+        I::IN_TICKS && has_next_turn && self.backoff(scope).is_some()
+    }
+
+    /// Whether the cancel flag does not interrupt the wait for the next turn.
+    fn sleeps(&self, scope: &Scope) -> bool {
+        self.backoff(scope).map_or_else(|| scope.tasks().renewer_sleeps(), |it| !it.ends_at_stop)
+    }
+
+    pub(super) fn count_errors(&mut self, scope: &Scope, is_error: bool) {
+        let tells_errors_apart =
+            scope.tasks().on_error.is_some() || scope.tasks().backoff.is_some();
+        self.tries.errors =
+            if is_error && tells_errors_apart { self.tries.errors.saturating_add(1) } else { 0 };
+    }
+
+    /// What follows the last renewal, given that it has failed.
+    pub(super) fn after_failure(&self, scope: &Scope) -> OnFailure {
+        if self.tries.errors > 0 { scope.tasks().after_error() } else { scope.tasks().on_failure }
+    }
+
     /// Whether it sees the cancel flag between two turns. One that sleeps takes another turn first,
     /// if the scope has one left.
     pub(super) fn quits(&self, scope: &Scope, renewals_left: u8) -> bool {
         self.cancelled
             && match self.renewer {
-                Renewer::Waiting => renewals_left == 0 || !scope.tasks().renewer_sleeps(),
+                Renewer::Waiting => renewals_left == 0 || !self.sleeps(scope),
                 Renewer::InFlight => scope.tasks().calls.cancel_abandons_renewal,
                 Renewer::Off | Renewer::Awake => false,
             }
@@ -58,7 +87,12 @@ impl<I: WorldTime> TaskClient<I> {
             self.tries.has_another = calls.retries_renewal;
         }
         self.renewer = Renewer::Awake;
-        self.renewer_done = scope.tasks().renewer_sleeps().into();
+        self.renewer_done = scope.tasks().renewer_pauses().into();
+        if I::IN_TICKS {
+            // The checker's backoff can end early, and does not depend on the number of errors.
+            self.timer_at = self.timer_at.min(now);
+            self.tries.errors = 0;
+        }
     }
 
     /// The step that it can take now. It waits during an acquisition, because the lock object has
@@ -77,13 +111,20 @@ impl<I: WorldTime> TaskClient<I> {
         match operation {
             Operation::Extend => return self.send_renewal(scope, now, action),
             Operation::CheckFlag if self.cancelled => {
-                self.tries.has_another = false;
-                return self.end_turn(scope, now);
+                return self.skip_turn(scope, now);
+            }
+            // A stop forgets the deadline. The renewer then goes on, which is the worse case.
+            Operation::CheckDeadline if self.lost(now) => {
+                self.skip_turn(scope, now);
+                self.renewer = Renewer::Off;
+                return;
             }
             Operation::TakeMutex => self.mutex = Some(Task::Renewer),
             Operation::DropMutex => self.mutex = None,
             Operation::CheckFlag
+            | Operation::CheckDeadline
             | Operation::Sleep
+            | Operation::Wait
             | Operation::Cancel
             | Operation::Join
             | Operation::Release => {}
@@ -93,7 +134,7 @@ impl<I: WorldTime> TaskClient<I> {
 
     pub(super) fn after_renewal(&mut self, scope: &Scope, now: I, extended: bool) {
         self.timer_at = now.max(self.timer_at.plus(scope.settings().renew_every));
-        if extended || scope.tasks().on_failure == OnFailure::Continue {
+        if extended || self.after_failure(scope) == OnFailure::Continue {
             self.finish_step(scope, now);
         } else {
             self.end_turn(scope, now);
@@ -109,15 +150,25 @@ impl<I: WorldTime> TaskClient<I> {
         }
     }
 
+    fn skip_turn(&mut self, scope: &Scope, now: I) {
+        self.tries.has_another = false;
+        self.tries.errors = 0;
+        self.end_turn(scope, now);
+    }
+
     fn end_turn(&mut self, scope: &Scope, now: I) {
         self.renewer = Renewer::Waiting;
         self.renewer_done = 0;
         self.mutex.take_if(|owner| *owner == Task::Renewer);
-        if scope.tasks().renewer_sleeps() {
+        if let Some(backoff) = self.backoff(scope) {
+            let pause =
+                if I::IN_TICKS { backoff.longest } else { backoff.after(self.tries.errors) };
+            self.timer_at = now.plus(pause);
+        } else if scope.tasks().renewer_pauses() {
             self.timer_at = now.plus(scope.settings().renew_every);
-            if self.cancelled {
-                self.renewer = Renewer::Off;
-            }
+        }
+        if self.cancelled && self.sleeps(scope) {
+            self.renewer = Renewer::Off;
         }
     }
 

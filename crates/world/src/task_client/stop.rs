@@ -36,7 +36,12 @@ impl<I: WorldTime> TaskClient<I> {
                 self.release(scope, action);
                 returns_at = now.plus(scope.settings().renewal_timeout.unwrap_or(0));
             }
-            Operation::Join | Operation::Sleep | Operation::CheckFlag | Operation::Extend => {}
+            Operation::Join
+            | Operation::Sleep
+            | Operation::Wait
+            | Operation::CheckFlag
+            | Operation::CheckDeadline
+            | Operation::Extend => {}
         }
         self.schedule_stop(scope, returns_at);
     }
@@ -74,7 +79,7 @@ impl<I: WorldTime> TaskClient<I> {
     pub(crate) fn renewer_gave_up(&self, scope: &Scope, policy: OnFailure) -> bool {
         self.main == Main::Working
             && self.renewer == Renewer::Off
-            && scope.tasks().on_failure == policy
+            && self.after_failure(scope) == policy
             && self.owed.is_empty()
             && (policy != OnFailure::Stop || scope.settings().work_ends != Some(WorkEnds::Never))
     }

@@ -18,7 +18,7 @@ struct Draw {
 type Field = (&'static str, usize, fn(&mut Draw, &str) -> String);
 
 /// A field stands after those that make it valid.
-const FIELDS: [Field; 43] = [
+const FIELDS: [Field; 47] = [
     ("version", 10, |_, _| "1".to_owned()),
     ("nodes", 90, |draw, _| draw.pick(&[1, 1, 1, 1, 2, 2, 3, 3, 3, 4, 5]).to_string()),
     ("renew_every", 15, |_, _| "'never'".to_owned()),
@@ -64,38 +64,64 @@ const FIELDS: [Field; 43] = [
     ("calls.work_during_renewal", 15, Draw::choice),
     ("calls.on_cancel", 70, Draw::choice),
     ("calls.error", 15, |draw, _| draw.pick(&["'lock already taken'", "'lost'"]).to_owned()),
+    ("lifecycle.on_error", 25, Draw::choice),
+    ("lifecycle.backoff", 25, |draw, _| draw.duration(&[1, 5, 30, 120])),
+    ("lifecycle.max_backoff", 50, |draw, _| draw.duration(&[20, 60, 200])),
+    ("lifecycle.stop_ends_backoff", 60, Draw::flag),
+];
+
+/// The fields of a lock whose work ends in time, and whose stop waits for its renewer. They come before all others.
+const CAREFUL: [Field; 13] = [
+    ("nodes", 100, |draw, _| draw.pick(&[1, 1, 1, 3]).to_string()),
+    ("renew_every", 100, |draw, _| draw.duration(&[0, 10, 25, 25, 33, 40, 40, 50])),
+    ("timeouts.command", 90, |draw, _| draw.duration(&[5, 20, 30, 40, 40])),
+    ("lifecycle.stop", 100, |_, _| "['cancel', 'join', 'release']".to_owned()),
+    ("lifecycle.work_ends", 100, |draw, _| draw.pick(&["'at_expiry'", "'on_failure'"]).to_owned()),
+    ("calls.work_during_renewal", 100, |_, _| "'waits'".to_owned()),
+    ("lifecycle.renewer", 80, |draw, _| {
+        let pause = draw.pick(&[Operation::Sleep, Operation::Wait]);
+        let check = draw.pick(&[Operation::CheckFlag, Operation::CheckDeadline]);
+        draw.steps(Operation::Extend, &[pause, check])
+    }),
+    ("options.tries", 90, |_, _| "1".to_owned()),
+    ("calls.renewal_releases", 80, |_, _| "'never'".to_owned()),
+    ("options.token", 100, |_, _| "'unique'".to_owned()),
+    ("options.acquire", 100, |_, _| "'set_nx_px'".to_owned()),
+    ("options.renewal", 100, |_, _| "'compare'".to_owned()),
+    ("options.release", 100, |_, _| "'compare'".to_owned()),
 ];
 
 /// The text of description number `seed`, with one field on each line. It has no `properties`.
 pub(super) fn generate(seed: u64) -> String {
-    // Leasehold has a double share: all the others have one model of a client in common.
-    let turn = seed as usize % (Library::ALL.len() + 1);
-    let library = Library::ALL.get(turn).copied().unwrap_or(Library::Leasehold);
-    let mut draw = Draw { rng: ChaCha8Rng::seed_from_u64(seed), library, ttl_ms: 0 };
-    draw.ttl_ms = draw.pick(&[600, 700, 2_000, 8_000, 8_000, 30_000]);
-    let mut text = format!("library = '{}'\nttl = '{}ms'\n", library.name(), draw.ttl_ms);
-    for (field, percent, value) in FIELDS {
-        if draw.below(100) < percent {
-            let longer = format!("{text}{field} = {}\n", value(&mut draw, field));
-            if longer.parse::<Description>().is_ok() {
-                text = longer;
-            }
-        }
-    }
+    let mut draw = Draw::new(seed);
+    let mut text = draw.description(FIELDS);
     if !text.contains("clocks.jump") && draw.below(2) == 0 {
-        text.extend(largest_harmless_jump(&text, draw.ttl_ms));
+        text.extend(jump(largest_harmless_jump(&text, draw.ttl_ms)));
     }
     text
 }
 
+/// A description that is likely to pass, twice: with the largest jump that its margin is said to cover, and with one
+/// just beyond that. A file that fails anyway would hide a wrong margin.
+pub(super) fn nearly_correct(seed: u64) -> [String; 2] {
+    let mut draw = Draw::new(seed);
+    let others = FIELDS.into_iter().filter(|(field, ..)| *field != "clocks.jump");
+    let seldom = others.map(|(field, percent, value)| (field, percent.min(20), value));
+    let text = draw.description(CAREFUL.into_iter().chain(seldom));
+    let covered = largest_harmless_jump(&text, draw.ttl_ms);
+    [covered, covered + 1].map(|ms| text.clone() + &jump(ms).unwrap_or_default())
+}
+
+fn jump(ms: u64) -> Option<String> {
+    (ms > 0).then(|| format!("clocks.jump = '{ms}ms'\n"))
+}
+
 /// `check` decides on a jump by its size. If that rule is too generous, this is the jump that shows it.
-fn largest_harmless_jump(text: &str, ttl_ms: u64) -> Option<String> {
-    let line = |ms: u64| format!("clocks.jump = '{ms}ms'\n");
-    let harmless = Vec::from_iter(1..=ttl_ms).partition_point(|ms| {
-        let description: Description = format!("{text}{}", line(*ms)).parse().unwrap();
+fn largest_harmless_jump(text: &str, ttl_ms: u64) -> u64 {
+    Vec::from_iter(1..=ttl_ms).partition_point(|ms| {
+        let description: Description = format!("{text}{}", jump(*ms).unwrap()).parse().unwrap();
         description.violated_by_clocks().is_empty()
-    });
-    (harmless > 0).then(|| line(harmless as u64))
+    }) as u64
 }
 
 /// The words that the parser offers in place of `line`; none if it refuses that for another reason.
@@ -107,6 +133,29 @@ fn offered(library: Library, line: &str) -> Vec<String> {
 }
 
 impl Draw {
+    fn new(seed: u64) -> Draw {
+        // Leasehold has a double share: all the others have one model of a client in common.
+        let turn = seed as usize % (Library::ALL.len() + 1);
+        let library = Library::ALL.get(turn).copied().unwrap_or(Library::Leasehold);
+        let mut draw = Draw { rng: ChaCha8Rng::seed_from_u64(seed), library, ttl_ms: 0 };
+        draw.ttl_ms = draw.pick(&[600, 700, 2_000, 8_000, 8_000, 30_000]);
+        draw
+    }
+
+    /// Draws each field in turn, and keeps those that leave the description valid.
+    fn description(&mut self, fields: impl IntoIterator<Item = Field>) -> String {
+        let mut text = format!("library = '{}'\nttl = '{}ms'\n", self.library.name(), self.ttl_ms);
+        for (field, percent, value) in fields {
+            if self.below(100) < percent {
+                let longer = format!("{text}{field} = {}\n", value(self, field));
+                if longer.parse::<Description>().is_ok() {
+                    text = longer;
+                }
+            }
+        }
+        text
+    }
+
     fn below(&mut self, limit: usize) -> usize {
         (self.rng.next_u64() % limit as u64) as usize
     }
@@ -192,7 +241,7 @@ fn every_field_of_the_parser_is_generated() {
     generated.extend(["properties.allow", "properties.deny"].map(str::to_owned));
     // Leasehold refuses this table as a whole, so it looks like a field there.
     accepted.remove("calls");
-    // This list only changes what a pass is called.
-    accepted.remove("assumed");
+    // These lists only change the words of a result.
+    accepted.retain(|field| !["assumed", "not_observed", "found"].contains(&field.as_str()));
     assert_eq!(generated, accepted);
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use leasehold_model::description::{Description, Search};
-use leasehold_model::guarantees::guaranteed;
+use leasehold_model::guarantees::{guaranteed, guaranteed_by_servers};
 use leasehold_model::{Control, Reduction, search_case};
 use leasehold_world::{Property, PropertySet, Scope};
 
@@ -20,7 +20,8 @@ fn compare(search: Search, most_states: usize) -> Option<PropertySet> {
         let scope = Scope::new(search.settings.clone()).unwrap();
         let report = search_case(&scope, &control).unwrap();
         let violated = PropertySet::of(&report.seen_broken);
-        assert_eq!(Vec::from_iter(guaranteed(&scope).and(violated)), [], "{search:?}");
+        let argued = guaranteed(&scope).or(guaranteed_by_servers(&scope));
+        assert_eq!(Vec::from_iter(argued.and(violated)), [], "{search:?}");
         (!report.truncated).then_some(violated.and(Search::OF_HOLDER))
     };
     let whole = violated(&search)?;

@@ -5,18 +5,19 @@
 
 mod generate;
 mod guarantees;
+mod walks;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use leasehold_model::bfs::{Until, search};
 use leasehold_model::description::Description;
-use leasehold_model::guarantees::guaranteed;
+use leasehold_model::guarantees::{guaranteed, guaranteed_by_servers};
 use leasehold_model::{Control, Outcome, Reduction, WorldModel, search_case};
 use leasehold_sim::DescribedLock;
 use leasehold_world::{Property, PropertySet, Scope, with_size};
 
-use generate::generate;
+use generate::{generate, nearly_correct};
 
 /// The number of descriptions in `.ci/run`.
 const QUICK_SAMPLE: u64 = 117;
@@ -40,6 +41,13 @@ fn violated_in_sim(description: &Description) -> BTreeSet<Property> {
     let violated: PropertySet = stats.broken.iter().map(|(property, _)| property).collect();
     let settings = lock.scope.settings();
     assert_eq!(Vec::from_iter(violated.and(guaranteed(&lock.scope))), [], "{settings:?}");
+    if description.skew.is_none() {
+        assert_eq!(
+            Vec::from_iter(violated.and(guaranteed_by_servers(&lock.scope))),
+            [],
+            "{settings:?}"
+        );
+    }
     assert_eq!(lock.unseen_progress(&stats), [""; 0], "{settings:?}");
     let is_blocked_without_reason =
         violated.contains(Property::Recovery) && violated.and(BLOCK_FOR_EVER).is_empty();
@@ -74,19 +82,25 @@ fn missed_by_check(description: &Description, mut wanted: BTreeSet<Property>) ->
 /// Compares the two commands for each description, and returns how many had a violation in `sim`.
 #[track_caller]
 fn assert_agreement(texts: impl IntoIterator<Item = String>) -> usize {
+    agreed_violations(texts).iter().filter(|violated| !violated.is_empty()).count()
+}
+
+/// What `sim` violates in each description. Panics if `check` misses any of that.
+#[track_caller]
+fn agreed_violations(texts: impl IntoIterator<Item = String>) -> Vec<BTreeSet<Property>> {
     let mut disagreements = Vec::new();
-    let mut with_violations = 0;
+    let mut all = Vec::new();
     for text in texts {
         let description: Description = text.parse().unwrap();
         let violated = violated_in_sim(&description);
-        with_violations += usize::from(!violated.is_empty());
+        all.push(violated.clone());
         let missed = missed_by_check(&description, violated);
         if !missed.is_empty() {
             disagreements.push(format!("only sim violates {missed:?} in\n{text}"));
         }
     }
     assert!(disagreements.is_empty(), "{}", disagreements.join("\n"));
-    with_violations
+    all
 }
 
 #[test]
@@ -99,6 +113,32 @@ fn check_finds_what_sim_finds_in_a_sample() {
 #[ignore = "takes a quarter of an hour"]
 fn check_finds_what_sim_finds_in_1200_descriptions_nightly() {
     assert!(assert_agreement((0..1_200).map(generate)) > 600);
+}
+
+/// Within its margin, `check` finds all that `sim` does. Just beyond it, `check` shows a key that ends too early.
+fn assert_margins(seeds: Range<u64>) {
+    let (within, beyond): (Vec<_>, Vec<_>) = seeds.map(|seed| nearly_correct(seed).into()).unzip();
+    let has_majority =
+        |violated: &&BTreeSet<Property>| !violated.contains(&Property::ValidityBacked);
+    let safe = agreed_violations(within).iter().filter(has_majority).count();
+    println!("{safe} of {} keep their majority within the margin", beyond.len());
+    assert!(2 * safe > beyond.len());
+    for text in beyond {
+        let wanted = BTreeSet::from([Property::ValidityBacked]);
+        assert_eq!(missed_by_check(&text.parse().unwrap(), wanted), [], "{text}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn margins_hold_in_a_sample_of_nearly_correct_descriptions() {
+    assert_margins(0..32);
+}
+
+#[test]
+#[ignore = "takes ten minutes"]
+fn margins_hold_in_1000_nearly_correct_descriptions_nightly() {
+    assert_margins(0..1_000);
 }
 
 #[test]

@@ -1,0 +1,103 @@
+//! What a verdict of `check` rests on: margins, guesses, and what `init` has seen.
+
+use crate::own_lock::Folder;
+
+const HOME_MADE: &str = "library = 'custom'\nttl = '8s'\nrenew_every = '2s'\n\
+    options = { token = 'unique', acquire = 'set_nx_px', renewal = 'compare', release = 'compare', cancel = 'waits' }\n";
+const JOINS: &str = "lifecycle.stop = ['cancel', 'join', 'release']\n";
+const IN_TIME: &str = "lifecycle.work_ends = 'at_expiry'\n";
+const WAITS: &str = "lifecycle.work_ends = 'on_failure'\ncalls = { work_during_renewal = 'waits', late_reply = 'rejected' }\n";
+
+fn lock(fields: &[&str]) -> Folder {
+    Folder::with("lock.toml", fields.concat())
+}
+
+#[test]
+#[ignore = "slow"]
+fn work_that_waits_has_only_the_margin_that_its_renewer_leaves() {
+    for (renewer, jump, code) in [
+        ("'extend'", 5, 0),
+        ("'sleep', 'extend'", 3, 0),
+        ("'sleep', 'extend'", 4, 1),
+        ("'wait', 'extend'", 4, 1),
+        ("'take_mutex', 'extend', 'drop_mutex'", 1, 1),
+    ] {
+        let fields = format!(
+            "timeouts.command = '3s'\nclocks.jump = '{jump}s'\nlifecycle.renewer = [{renewer}]"
+        );
+        lock(&[HOME_MADE, JOINS, WAITS, &fields]).expect("check lock.toml", code, "Clocks:");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_holder_in_between_is_rated_by_its_cause() {
+    let severity = |fields: &[&str], code| {
+        let result = lock(fields).json("check lock.toml", code);
+        let mut findings = result["files"][0]["findings"].as_array().unwrap().iter();
+        findings.find(|it| it["failure"] == "holder_in_between").unwrap()["severity"].clone()
+    };
+    let stores =
+        HOME_MADE.replace("renewal = 'compare'", "renewal = 'acquire_again'") + JOINS + WAITS;
+    assert_eq!(severity(&[&stores], 1), "error");
+    assert_eq!(severity(&[&stores, "properties.allow = ['holder_in_between']"], 0), "allowed");
+    // The remedy for work that goes on after a pause ends both failures.
+    let paused = stores + "faults = ['pause']\n";
+    assert_eq!(severity(&[&paused], 1), "warning");
+    assert_eq!(severity(&[&paused, "properties.deny = ['holder_in_between']"], 1), "error");
+    // Here it takes an acquisition that the Redis client has sent twice.
+    assert_eq!(severity(&[HOME_MADE, JOINS, WAITS], 0), "warning");
+    lock(&[HOME_MADE, JOINS, WAITS]).expect(
+        "check lock.toml",
+        0,
+        "no order of events gives an error.",
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn what_no_search_covers_keeps_a_file_from_passing() {
+    lock(&[HOME_MADE, JOINS, IN_TIME]).expect("check lock.toml", 0, "lock.toml passes");
+    let found = lock(&[HOME_MADE, JOINS, IN_TIME, "found = ['needs_all_nodes']"]);
+    for command in ["check lock.toml", "sim lock.toml"] {
+        let output = found.run(command, 0);
+        assert!(
+            output.contains("partly checked") && output.contains("needs_all_nodes"),
+            "{output}"
+        );
+    }
+    let retries = "calls = { retries = 'acquire', cleanup = 'each_try' }\ntimeouts.command = '1s'";
+    let two_commands = HOME_MADE.replace("set_nx_px", "setnx_then_expire");
+    lock(&[&two_commands, JOINS, IN_TIME, retries]).expect(
+        "check lock.toml",
+        1,
+        "retries_not_checked",
+    );
+    lock(&[HOME_MADE, JOINS, IN_TIME, retries]).expect(
+        "check lock.toml",
+        1,
+        "deleted_by_late_cleanup",
+    );
+}
+
+#[test]
+fn a_failure_names_the_guesses_of_its_file() {
+    let guess = "not_observed = ['lifecycle.work_ends']\n";
+    let folder = lock(&[HOME_MADE, JOINS, guess, "lifecycle.work_ends = 'never'"]);
+    folder.expect("check lock.toml", 1, "unsafe values: lifecycle.work_ends.");
+    lock(&[HOME_MADE, JOINS, guess, IN_TIME]).expect("check lock.toml", 0, "lock.toml passes");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_backoff_that_ignores_the_stop_needs_a_join() {
+    let backoff = "lifecycle.on_failure = 'stop'\nlifecycle.on_error = 'continue'\nlifecycle.backoff = '100ms'\n\
+                   lifecycle.max_backoff = '1s'\ncalls.on_disconnect = 'fail'\n";
+    let folder = lock(&[HOME_MADE, IN_TIME, backoff]);
+    folder.expect("check lock.toml", 1, "renewal_after_own_release");
+    let validate = "validate counterexamples/lock-renewal_after_own_release.trace";
+    folder.expect(validate, 0, "reproduced renewal_after_own_release");
+    for command in ["check lock.toml", "sim lock.toml"] {
+        lock(&[HOME_MADE, IN_TIME, backoff, JOINS]).expect(command, 0, "lock.toml passes");
+    }
+}
