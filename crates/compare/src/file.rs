@@ -4,7 +4,8 @@ use leasehold_model::description::Description;
 use toml::de::{DeTable, DeValue};
 
 /// These say what is asked of the lock, and nothing about the program.
-const NO_CLAIMS: [&str; 4] = ["version", "assumed", "faults", "properties"];
+const NO_CLAIMS: [&str; 6] =
+    ["version", "assumed", "not_observed", "found", "faults", "properties"];
 
 /// A valid description, and its text.
 #[derive(Clone, Debug)]

@@ -1,9 +1,12 @@
 //! Writes the description of a program from what the experiments have observed.
 
-use leasehold_adversary::{Hazard, Profile, Results, Shape, shortened};
+use std::collections::BTreeSet;
+
+use leasehold_adversary::{Hazard, Outcome, Profile, Results, Shape, Verdict, shortened};
+use leasehold_history::Severity;
 use leasehold_model::description::{Description, InvalidFile, Library, VERSION, template};
 
-use crate::experiments::{Basis, Observation, observe, seconds, word};
+use crate::experiments::{Basis, LOOK_UP_TIMEOUT, Observation, observe, seconds, word};
 
 /// The tables of a description, in the order in which they are written.
 const TABLES: [&str; 5] = ["", "lifecycle", "timeouts", "options", "calls"];
@@ -16,6 +19,8 @@ pub struct Learned {
     pub text: String,
     /// The fields that the file sets.
     pub fields: Vec<Observation>,
+    /// The file's list `found`.
+    pub errors: BTreeSet<&'static str>,
 }
 
 /// Why no description can state the lock of this program, and what to do.
@@ -40,7 +45,7 @@ pub fn obstacle(profile: &Profile, library: Library) -> Option<(String, &'static
         Shape::KeyPerInstance => format!("each process locks another key of {name}"),
         Shape::ValueIsData => format!("the value of {name} is a deadline or a result, and no token"),
         Shape::WithoutTtl => format!("{name} has no TTL"),
-        Shape::NeverReleased => format!("{name} is never released"),
+        Shape::NeverReleased => format!("{name} is never released, and not renewed"),
     };
     Some((format!("{seen}. A description cannot state that"), USE_TEST))
 }
@@ -63,11 +68,8 @@ pub fn learn(results: &Results, library: Library) -> Result<Learned, (String, &'
     if library != Library::Custom {
         use_default_timeouts(&mut fields, library);
     }
-    // The model has no further tries for an acquisition in two commands, which fails the check in any case.
-    if fields.iter().any(|it| it.is("setnx_then_expire")) {
-        fields.retain(|it| it.field != "calls.retries");
-    }
-    let text = text(&fields, library);
+    let errors = errors(results);
+    let text = text(&fields, &errors, library);
     let advice = if library == Library::Custom { USE_TEST } else { "leave out --library" };
     let description: Description = text.parse().map_err(|error: InvalidFile| {
         (format!("the program does not fit a description: {}", error.problem), advice)
@@ -78,8 +80,23 @@ pub fn learn(results: &Results, library: Library) -> Result<Learned, (String, &'
             format!("the program has {hazard}, which the model of {} cannot have", library.name()),
             advice,
         )),
-        None => Ok(Learned { text, fields }),
+        None => Ok(Learned { text, fields, errors }),
     }
+}
+
+/// The names of the errors that the runs have found. All stay in the file: no field states some of them, and the
+/// others may have kept the runs from showing a further mistake.
+fn errors(results: &Results) -> BTreeSet<&'static str> {
+    let is_error = |outcome: &Outcome| {
+        outcome.verdict == Verdict::Found
+            && outcome.finding.as_ref().is_some_and(|it| it.severity == Severity::Error)
+    };
+    results
+        .outcomes
+        .iter()
+        .filter(|(_, it)| is_error(it))
+        .map(|((hazard, _), _)| hazard.name())
+        .collect()
 }
 
 /// Whether a field is the user's to decide with this library.
@@ -110,8 +127,7 @@ fn use_default_timeouts(fields: &mut [Observation], library: Library) {
         };
         if let Some(time) = time {
             field.value = word(&seconds(time));
-            "the library's default; look up your client's timeout and resends"
-                .clone_into(&mut field.comment);
+            field.comment = format!("the library's default; {LOOK_UP_TIMEOUT}");
         }
     }
 }
@@ -132,18 +148,33 @@ fn is_impossible(hazard: Hazard, description: &Description) -> bool {
     library != Library::Custom && is_possible.contains(&(hazard, false))
 }
 
-fn text(fields: &[Observation], library: Library) -> String {
+fn text(fields: &[Observation], errors: &BTreeSet<&str>, library: Library) -> String {
     let mut lines = vec![
         "# Written by `leasehold init` from a running program. Each comment says how the value below it is known.".to_owned(),
-        "# A field that was not observed has its unsafe value. Correct it from your code.".to_owned(),
         format!("version = {VERSION}"),
         format!("library = {}", word(library.name())),
     ];
-    let assumed =
-        Vec::from_iter(fields.iter().filter(|it| it.basis == Basis::Assumed).map(|it| it.field));
-    if !assumed.is_empty() {
-        lines.push("# `check` says \"partly checked\" until you have confirmed these fields, and removed them from this list.".to_owned());
-        lines.push(format!("assumed = {assumed:?}"));
+    let with =
+        |basis| Vec::from_iter(fields.iter().filter(|it| it.basis == basis).map(|it| it.field));
+    let lists = [
+        (
+            "assumed",
+            with(Basis::Assumed),
+            "`check` says \"partly checked\" until you have confirmed these fields, and removed them from this list.",
+        ),
+        (
+            "not_observed",
+            with(Basis::NotObserved),
+            "These fields have their unsafe values. Correct them from your code, and remove them from this list.",
+        ),
+        (
+            "found",
+            Vec::from_iter(errors.iter().copied()),
+            "The program has these errors, so `check` says at best \"partly checked\". Remove them when `leasehold test` passes.",
+        ),
+    ];
+    for (name, items, comment) in lists.iter().filter(|(_, items, _)| !items.is_empty()) {
+        lines.push(format!("# {comment}\n{name} = {items:?}"));
     }
     for table in TABLES {
         let named =

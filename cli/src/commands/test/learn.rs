@@ -4,6 +4,7 @@ use clap::{ArgMatches, Args, Command, FromArgMatches};
 use leasehold_adversary::{Profile, Verdict};
 use leasehold_compare::{Basis, Observation, experiments_for, learn, obstacle};
 use leasehold_model::description::Library;
+use leasehold_world::counted;
 use serde_json::json;
 
 use super::args::{Settings, TestArgs};
@@ -157,6 +158,10 @@ impl ProgramArgs {
         let mut notes =
             Vec::from_iter(summary.learned(1).iter().map(|line| shown(line).to_string()));
         notes.extend(field_notes(&learned.fields));
+        notes.extend((results.spoilt_experiments > 0).then(|| {
+            let experiments = counted(results.spoilt_experiments, "experiment");
+            format!("The machine was too busy for {experiments}. To observe more, run this again with --jobs 1.")
+        }));
         notes.extend((!results.profile.has_work()).then(|| {
             "No work was seen. Print a line at each step, and name it with --work.".to_owned()
         }));
@@ -170,7 +175,7 @@ impl ProgramArgs {
         Ok(Ok(Draft {
             text: learned.text,
             notes,
-            json: json!({ "fields": learned.fields, "found": found }),
+            json: json!({ "fields": learned.fields, "found": found, "spoilt_experiments": results.spoilt_experiments }),
         }))
     }
 }

@@ -15,6 +15,14 @@ use crate::{Experiment, Fault, Hazard, Observed, Plan, Profile, Results, Role, S
 
 const HELD_RENEWAL: Experiment = Experiment::LastRenewal(Fault::Hold);
 
+/// Why an experiment has no run.
+enum Miss {
+    /// The program did not come to the point of the fault.
+    NotReached,
+    /// The machine stalled after the fault.
+    Spoilt,
+}
+
 impl<P: Player> Campaign<'_, P> {
     pub(super) fn play_faults_and_experiments(
         &self,
@@ -32,6 +40,8 @@ impl<P: Player> Campaign<'_, P> {
         let own = Vec::from_iter(experiments.iter().copied().filter(|it| *it != HELD_RENEWAL));
         let (observed, ()) =
             both(|| in_parallel(&own, own.len(), observe), || self.play_faults(logs, results));
+        results.spoilt_experiments =
+            observed.iter().filter(|it| matches!(it, Err(Miss::Spoilt))).count();
         results.observed = observed.into_iter().flatten().collect();
         results.observed.append(&mut locked(&self.held_renewals));
     }
@@ -44,21 +54,35 @@ impl<P: Player> Campaign<'_, P> {
     }
 
     /// Plays an experiment until its fault has happened, and the machine has kept up for a TTL after that.
-    fn observe(&self, profile: &Profile, lock: usize, experiment: Experiment) -> Option<Observed> {
-        let play = Play::new(profile, lock, self.plan_of(profile, lock, experiment)?);
+    fn observe(
+        &self,
+        profile: &Profile,
+        lock: usize,
+        experiment: Experiment,
+    ) -> Result<Observed, Miss> {
+        let play = Play::new(
+            profile,
+            lock,
+            self.plan_of(profile, lock, experiment).ok_or(Miss::NotReached)?,
+        );
         // Some programs never release after a failed renewal, so another run would not help.
         let needed = if matches!(experiment, Experiment::SlowReleaseAfter(_)) {
             0
         } else {
             play.plan.steps.len() - 1
         };
-        let counts = |log: &Log| {
-            let ttl = play.target().ttl.unwrap_or(ASSUMED_TTL);
-            let fault = log.fired(needed).filter(|_| log.end != End::Interrupted);
-            fault.is_some_and(|(at, _)| !has_heavy_stalls(log, play.target(), at, at + ttl))
-        };
-        let log = (0..ROUNDS).map(|_| self.runner.run(Some(&play))).find(counts)?;
-        Observed::new(experiment, &Run::new(&play, &log))
+        let ttl = play.target().ttl.unwrap_or(ASSUMED_TTL);
+        let mut miss = Miss::NotReached;
+        for log in (0..ROUNDS).map(|_| self.runner.run(Some(&play))) {
+            let Some((at, _)) = log.fired(needed).filter(|_| log.end != End::Interrupted) else {
+                continue;
+            };
+            if !has_heavy_stalls(&log, play.target(), at, at + ttl) {
+                return Observed::new(experiment, &Run::new(&play, &log)).ok_or(Miss::NotReached);
+            }
+            miss = Miss::Spoilt;
+        }
+        Err(miss)
     }
 
     /// `None` if the program never comes to the experiment's point.

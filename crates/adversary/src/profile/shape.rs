@@ -28,7 +28,8 @@ pub enum Shape<'a> {
 impl Lock {
     /// What the undisturbed runs and a pair of copies have shown the lock to be.
     pub fn shape(&self) -> Shape<'_> {
-        let is_released = self.usages.values().any(|usage| usage.releases);
+        // A key that is neither renewed nor released marks work as done. A leader renews its key.
+        let is_marker = !self.is_ever_released() && self.interval.is_none();
         let shapes = [
             (self.is_opaque, Shape::Opaque),
             (self.exclusion == Exclusion::Apart(Apart::SharedLock), Shape::Shared),
@@ -37,11 +38,26 @@ impl Lock {
             (self.exclusion == Exclusion::OwnKeys, Shape::KeyPerInstance),
             (self.has_deadline || self.stores_result(), Shape::ValueIsData),
             (self.ttl.is_none(), Shape::WithoutTtl),
-            (!is_released, Shape::NeverReleased),
+            (is_marker, Shape::NeverReleased),
             (self.contenders > 1, Shape::Contended),
         ];
         let first = shapes.into_iter().find_map(|(applies, shape)| applies.then_some(shape));
         first.or(self.further_key.as_deref().map(Shape::FurtherKey)).unwrap_or(Shape::Plain)
+    }
+
+    /// Whether an undisturbed run has sent a release, even if only at its shutdown.
+    pub fn is_ever_released(&self) -> bool {
+        self.usages.values().any(|usage| usage.releases)
+    }
+
+    /// Whether the program keeps the lock for as long as it runs, as a leader does.
+    pub fn is_kept_until_exit(&self) -> bool {
+        !self.is_ever_released() || self.leases().all(|lease| lease.is_cut_off)
+    }
+
+    /// Whether the key gets its first TTL, or its token, from another request than the one that stores it.
+    pub fn is_acquired_in_two_steps(&self) -> bool {
+        self.usages.values().any(|usage| usage.arms)
     }
 }
 

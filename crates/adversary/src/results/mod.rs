@@ -281,6 +281,8 @@ pub struct Results {
     pub has_waited_for_replicas: bool,
     /// The runs of the experiments that were asked for. One that has never hit has none.
     pub observed: Vec<Observed>,
+    /// How many experiments have no run because the machine stalled in each try.
+    pub spoilt_experiments: usize,
     /// With `--explore`.
     pub explored: Option<Explored>,
     /// With `--verify` or `--once`.

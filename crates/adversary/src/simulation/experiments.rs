@@ -2,7 +2,7 @@
 
 use leasehold_adversary as linked;
 use leasehold_compare::{Basis, Learned, experiments_for, learn};
-use leasehold_model::description::Library;
+use leasehold_model::description::{Description, Library};
 
 use super::Program;
 use super::caller::Caller;
@@ -28,7 +28,7 @@ impl linked::Player for Program {
     fn show(&self, _: linked::Progress<'_>) {}
 }
 
-fn correct() -> Job {
+pub(super) fn correct() -> Job {
     Job {
         steps: 42,
         timeout: 30 * SECOND,
@@ -42,6 +42,16 @@ fn with(mistake: Mistake) -> Job {
 }
 
 fn tested(job: Job, servers: usize) -> linked::Results {
+    // Without jitter, no virtual time would pass in a loop that spins on a refused connection.
+    let spins = [job.mistake, job.second_mistake].contains(&Some(Mistake::Spins));
+    let load = Load { jitter: if spins { MS } else { 0 }, ..Load::default() };
+    played(&Program::of_job(job, servers, load), servers)
+}
+
+fn played(
+    program: &impl linked::Player<Error = serde_json::Error>,
+    servers: usize,
+) -> linked::Results {
     let options = linked::Options {
         task: linked::Task::Scenarios,
         keys: Vec::new(),
@@ -58,18 +68,17 @@ fn tested(job: Job, servers: usize) -> linked::Results {
         fails_fast: false,
         plays_all_holds: false,
     };
-    let program = Program::of_job(job, servers, Load::default());
-    linked::test_with_experiments(&program, &options, &|it| Some(experiments_for(it))).unwrap()
+    linked::test_with_experiments(program, &options, &|it| Some(experiments_for(it))).unwrap()
 }
 
-fn learned(job: Job, servers: usize, library: Library) -> Result<Learned, String> {
+pub(super) fn learned(job: Job, servers: usize, library: Library) -> Result<Learned, String> {
     learn(&tested(job, servers), library).map_err(|(reason, _)| reason)
 }
 
 /// Asserts fields such as `stop=cancel,release`. An assumed value ends with `?`, and one that was not observed with `!`.
 #[track_caller]
 fn assert_fields(job: Job, servers: usize, expected: &str) {
-    let Learned { text, fields } = learned(job, servers, Library::Custom).unwrap();
+    let Learned { text, fields, .. } = learned(job, servers, Library::Custom).unwrap();
     let fields = Vec::from_iter(fields.iter().map(|it| {
         let mark = match it.basis {
             Basis::Observed => "",
@@ -228,4 +237,70 @@ fn a_library_keeps_its_own_calls_unless_the_program_refutes_them() {
     );
     let reason = learned(with(Mistake::PlainDel), 1, Library::GoRedsync).unwrap_err();
     assert!(reason.contains("deleted_by_anothers_release"), "{reason}");
+}
+
+/// A machine that stalls only in the runs that kill the program or refuse a request.
+struct SometimesBusy {
+    idle: Program,
+    busy: Program,
+}
+
+impl linked::Player for SometimesBusy {
+    type Error = serde_json::Error;
+
+    fn play(
+        &self,
+        order: &linked::Order,
+        started: &mut dyn FnMut(),
+    ) -> serde_json::Result<linked::Log> {
+        let own: crate::Order = serde_json::from_str(&serde_json::to_string(order)?)?;
+        let has = |fault| own.play.as_ref().is_some_and(|play| play.plan.has(fault));
+        let is_busy = has(crate::Fault::Kill) || has(crate::Fault::Refusal);
+        linked::Player::play(if is_busy { &self.busy } else { &self.idle }, order, started)
+    }
+
+    fn show(&self, _: linked::Progress<'_>) {}
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_busy_machine_is_named_and_does_not_change_what_the_commands_show() {
+    let load = Load { stalls_every: Some(10 * MS), longest_stall: 200 * MS, ..Load::default() };
+    let [idle, busy] = [Load::default(), load].map(|load| Program::of_job(correct(), 1, load));
+    let mut results = played(&SometimesBusy { idle, busy }, 1);
+    assert!(results.spoilt_experiments > 0);
+    results.outcomes.retain(|(hazard, _), _| *hazard != linked::Hazard::NoTtl);
+    assert!(learn(&results, Library::Custom).unwrap().text.contains("\nacquire = \"set_nx_px\""));
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_error_that_no_field_states_stays_in_the_file() {
+    let text = learned(with(Mistake::OnlyEvalsha), 1, Library::Custom).unwrap().text;
+    assert!(text.contains("\nfound = [\"needs_script_cache\"]"), "{text}");
+    assert!(text.parse::<Description>().unwrap().has_gaps());
+}
+
+#[test]
+fn a_file_can_list_every_hazard() {
+    let names = Vec::from_iter(linked::Hazard::ALL.iter().map(|hazard| hazard.name()));
+    let text = format!("library = 'custom'\nttl = '8s'\nfound = {names:?}");
+    assert!(text.parse::<Description>().unwrap().has_gaps());
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_renewer_that_only_a_refusal_stops_gets_both_fields() {
+    assert_fields(with(Mistake::RenewerQuits), 1, "on_failure=stop on_error=quit");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_leader_that_never_releases_has_no_observed_stop() {
+    let caller = Caller { keeps_key: true, ..Caller::default() };
+    assert_fields(
+        Job { caller, ..correct() },
+        1,
+        "stop=cancel,release! release=del! token=unique? renewal=compare",
+    );
 }

@@ -86,6 +86,8 @@ pub(crate) struct Job {
     /// How the job is called. Seeds leave that at its default.
     pub(super) caller: Caller,
     pub(super) mistake: Option<Mistake>,
+    /// Only `pairs` gives a job two mistakes.
+    pub(super) second_mistake: Option<Mistake>,
     pub(super) ttl: Micros,
     pub(super) steps: usize,
     /// The time that each step takes.
@@ -123,7 +125,7 @@ pub(super) struct Worker {
 
 impl Worker {
     pub(super) async fn main(world: Rc<World>, id: usize, job: Job) {
-        let has_own_key = job.mistake == Some(Mistake::RandomKey);
+        let has_own_key = [job.mistake, job.second_mistake].contains(&Some(Mistake::RandomKey));
         let order =
             if has_own_key { 1_000 * (world.number + 1) + world.new_token() as usize } else { 42 };
         let key = format!("lock:order:{order}");
@@ -142,7 +144,12 @@ impl Worker {
     }
 
     fn has(&self, mistake: Mistake) -> bool {
-        self.job.mistake == Some(mistake)
+        [self.job.mistake, self.job.second_mistake].contains(&Some(mistake))
+    }
+
+    /// The first of these mistakes that the job has. They are about the same line of its code.
+    fn one_of(&self, mistakes: &[Mistake]) -> Option<Mistake> {
+        mistakes.iter().copied().find(|mistake| self.has(*mistake))
     }
 
     pub(super) async fn sleep(&self, time: Micros) {
@@ -178,7 +185,7 @@ impl Worker {
             agreed += usize::from(reply == Ok(true) || is_trusted);
             denied += usize::from(reply == Ok(false));
         }
-        let needed = match self.job.mistake {
+        let needed = match self.one_of(&[Mistake::OneSuffices, Mistake::NeedsAll]) {
             Some(Mistake::OneSuffices) => 1,
             Some(Mistake::NeedsAll) => nodes,
             Some(_) | None => usize::from(quorum(nodes as u8)),
@@ -193,12 +200,12 @@ impl Worker {
         loop {
             let sent = self.world.now();
             let is_impatient = sent > first_try + IMPATIENCE;
-            self.token = match self.job.mistake {
+            self.token = match self.one_of(&[Mistake::ConstantToken, Mistake::ReusesToken]) {
                 Some(Mistake::ConstantToken) => CONSTANT_TOKEN,
                 Some(Mistake::ReusesToken) => first_token,
                 Some(_) | None => self.world.new_token(),
             };
-            let verbs: &[Verb] = match self.job.mistake {
+            let verbs: &[Verb] = match self.one_of(&[Mistake::SeparateTtl, Mistake::BreaksLock]) {
                 Some(Mistake::SeparateTtl) => &[Verb::SetNx, Verb::Pexpire],
                 Some(Mistake::BreaksLock) if is_impatient => &[Verb::Seize],
                 Some(_) | None => &[Verb::SetNxPx],
@@ -260,7 +267,10 @@ impl Worker {
         }
         let is_released = self.has(Mistake::ReleasesFirst)
             || self.job.caller.releases_in_renewer && self.is_refused.get();
-        is_released || self.release().await || !self.has(Mistake::Raises)
+        is_released
+            || self.job.caller.keeps_key
+            || self.release().await
+            || !self.has(Mistake::Raises)
     }
 
     fn may_work(&self, step: usize) -> bool {
@@ -270,7 +280,12 @@ impl Worker {
             *fence = (*fence).max(self.token as usize);
             return *fence == self.token as usize;
         }
-        match self.job.mistake {
+        match self.one_of(&[
+            Mistake::NeverChecks,
+            Mistake::ChecksBatches,
+            Mistake::NoDeadline,
+            Mistake::RenewerQuits,
+        ]) {
             Some(Mistake::NeverChecks) => true,
             Some(Mistake::ChecksBatches) if !step.is_multiple_of(4) => true,
             Some(Mistake::NoDeadline | Mistake::RenewerQuits) => !self.is_refused.get(),
@@ -279,7 +294,7 @@ impl Worker {
     }
 
     pub(super) async fn release(&self) -> bool {
-        let verbs: &[Verb] = match self.job.mistake {
+        let verbs: &[Verb] = match self.one_of(&[Mistake::PlainDel, Mistake::GetThenDel]) {
             Some(Mistake::PlainDel) => &[Verb::Del],
             Some(Mistake::GetThenDel) => &[Verb::Get, Verb::Del],
             Some(_) | None => &[Verb::Release],
@@ -288,12 +303,13 @@ impl Worker {
     }
 
     pub(super) async fn renew(self, stop: Rc<Notify>) {
-        let verbs: &[Verb] = match self.job.mistake {
-            Some(Mistake::BlindExpire) => &[Verb::Pexpire],
-            Some(Mistake::Recreates) => &[Verb::RenewOrCreate],
-            Some(Mistake::OnlyEvalsha) => &[Verb::RenewByDigest],
-            Some(_) | None => &[Verb::Renew],
-        };
+        let verbs: &[Verb] =
+            match self.one_of(&[Mistake::BlindExpire, Mistake::Recreates, Mistake::OnlyEvalsha]) {
+                Some(Mistake::BlindExpire) => &[Verb::Pexpire],
+                Some(Mistake::Recreates) => &[Verb::RenewOrCreate],
+                Some(Mistake::OnlyEvalsha) => &[Verb::RenewByDigest],
+                Some(_) | None => &[Verb::Renew],
+            };
         self.sleep(self.job.renewer_start).await;
         let mut sent = self.world.now();
         loop {

@@ -14,6 +14,7 @@ mod instances;
 mod job;
 mod link;
 mod machine;
+mod pairs;
 mod recovery;
 mod reduced;
 mod script;

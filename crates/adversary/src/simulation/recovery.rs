@@ -16,6 +16,7 @@ pub(super) fn job(caller: Caller) -> Job {
     Job {
         caller,
         mistake: None,
+        second_mistake: None,
         ttl: 2 * SECOND,
         steps: 8,
         pace: 100 * MS,

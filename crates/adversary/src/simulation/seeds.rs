@@ -124,7 +124,7 @@ impl Case {
     }
 }
 
-fn needs_majority(mistake: Mistake) -> bool {
+pub(super) fn needs_majority(mistake: Mistake) -> bool {
     matches!(mistake, Mistake::OneSuffices | Mistake::NeedsAll | Mistake::NoTimeout)
 }
 
@@ -153,6 +153,7 @@ fn draw_job(rng: &mut Rng, mistake: Option<Mistake>) -> Job {
     Job {
         caller: Caller::default(),
         mistake,
+        second_mistake: None,
         ttl,
         steps: (length / pace) as usize,
         pace,

@@ -156,14 +156,18 @@ fn cleanup(evidence: Evidence<'_>) -> Observation {
         Observation::seen(FIELD, "last_try", "a release followed the last failed try")
             .or(is_same.then_some("each_try"))
     } else if runs.iter().any(Option::is_none) {
-        Observation::assumed(FIELD, "each_try", "see whether a release follows a failed try")
+        Observation::assumed(
+            FIELD,
+            "each_try",
+            "see whether a release follows each failed try; if not, write \"last_try\" or \"none\"",
+        )
     } else if is_same || runs[0].is_some_and(|denied| denied.exit.is_some()) {
         Observation::seen(FIELD, "none", "no release followed a failed try")
     } else {
         Observation::assumed(
             FIELD,
             "none",
-            "it never gave up; write \"last_try\" if it then sends a release",
+            "it never gave up; write \"last_try\" if it then sends a release. Make sure that the lease counts from the first try with its token",
         )
     }
 }

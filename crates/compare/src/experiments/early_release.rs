@@ -82,7 +82,7 @@ pub(super) fn field(evidence: Evidence<'_>) -> Observation {
         Observation::assumed(
             FIELD,
             "never",
-            "write \"on_failure\" if a failed renewal releases before it tells the work",
+            "write \"on_failure\" if a failed renewal releases before it tells the work, and \"on_error\" if an error at one server makes it release",
         )
     } else {
         Observation::unseen(

@@ -21,7 +21,8 @@ pub(crate) use observation::{seconds, word};
 
 /// Two times that differ by less than this may be the same: output is read late, and timers fire late.
 const NOISE: Micros = 50_000;
-const LOOK_UP_TIMEOUT: &str = "look up your client's timeout and resends";
+pub(crate) const LOOK_UP_TIMEOUT: &str =
+    "look up your client's timeout and resends, and write the longest time that one call can take";
 
 /// The one lock of a program, if experiments can tell how it behaves.
 fn subject(profile: &Profile) -> Option<&Lock> {
@@ -33,7 +34,8 @@ fn subject(profile: &Profile) -> Option<&Lock> {
 /// The experiments to play beside the test of a program. There are none unless it has a single, plain lock.
 pub fn experiments_for(profile: &Profile) -> Vec<Experiment> {
     let all = |lock| {
-        [acquisition::experiments(lock), renewal::experiments(lock), stop::experiments()].concat()
+        [acquisition::experiments(lock), renewal::experiments(lock), stop::experiments(lock)]
+            .concat()
     };
     subject(profile).map(all).unwrap_or_default()
 }

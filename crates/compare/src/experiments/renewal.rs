@@ -46,7 +46,12 @@ pub(super) fn fields(evidence: Evidence<'_>) -> Vec<Observation> {
         Observation::new("options.set_nx_on_extend", may_store, command.basis, &command.comment);
     let others =
         [on_failure, timeout, early_release::field, reports_loss].map(|field| field(evidence));
-    [command, set_nx].into_iter().chain(others).chain(waits_for(evidence)).collect()
+    [command, set_nx]
+        .into_iter()
+        .chain(others)
+        .chain(on_error(evidence))
+        .chain(waits_for(evidence))
+        .collect()
 }
 
 fn command(evidence: Evidence<'_>) -> Observation {
@@ -106,8 +111,22 @@ fn has_ended_work(run: &Observed) -> bool {
 
 fn on_failure(evidence: Evidence<'_>) -> Observation {
     const FIELD: &str = "lifecycle.on_failure";
-    // A program may stop at a refusal and go on after an error. A description has one value for both.
+    // A program may stop at a refusal and go on after an error. To go on after both is the worse case.
     let stops_at_refusal = evidence.run(refuse_renewals()).is_none_or(|run| run.is_cut_short);
+    if work::ends(evidence).is("on_failure") {
+        return Observation::seen(FIELD, "stop", "a refused renewal ended the work");
+    }
+    after_error(FIELD, evidence).or(stops_at_refusal.then_some("stop"))
+}
+
+/// Work that ends at a refusal has `on_failure = "stop"`, so another reaction to an error needs a field of its own.
+fn on_error(evidence: Evidence<'_>) -> Option<Observation> {
+    work::during_renewal(evidence).filter(|it| it.is("runs"))?;
+    Some(after_error("lifecycle.on_error", evidence))
+        .filter(|it| it.basis == Basis::Observed && !it.is("stop"))
+}
+
+fn after_error(field: &'static str, evidence: Evidence<'_>) -> Observation {
     let has_missed_turn = |run: &Observed| {
         evidence
             .lock
@@ -119,31 +138,27 @@ fn on_failure(evidence: Evidence<'_>) -> Observation {
             .zip(evidence.lock.interval)
             .is_some_and(|(sent, turn)| sent < turn - 2 * NOISE)
     };
-    let observation = match evidence.run(fail_one_renewal()) {
-        _ if work::ends(evidence).is("on_failure") => {
-            Observation::seen(FIELD, "stop", "a refused renewal ended the work")
-        }
+    match evidence.run(fail_one_renewal()) {
         Some(run) if has_retried(run) => Observation::assumed(
-            FIELD,
+            field,
             "continue",
             "it retried after an error; if the last retry fails, does it \"quit\" or \"stop\"?",
         ),
         Some(run) if next_renewal(run, false).is_some() => {
-            Observation::seen(FIELD, "continue", "it renewed again after an error")
+            Observation::seen(field, "continue", "it renewed again after an error")
         }
         Some(run) if has_ended_work(run) => {
-            Observation::seen(FIELD, "stop", "the error of a renewal ended the work")
+            Observation::seen(field, "stop", "the error of a renewal ended the work")
         }
         Some(run) if has_missed_turn(run) => {
-            Observation::seen(FIELD, "quit", "after an error, the job went on without renewals")
+            Observation::seen(field, "quit", "after an error, the job went on without renewals")
         }
         Some(_) | None => Observation::unseen(
-            FIELD,
+            field,
             "quit",
             "after an error, does the renewer \"continue\", or \"stop\" the work?",
         ),
-    };
-    observation.or(stops_at_refusal.then_some("stop"))
+    }
 }
 
 /// A client that hangs up may resend, and one that gives up near the expiry may have been cancelled. So the timeout is only

@@ -1,6 +1,6 @@
 //! How the program stops its renewer and releases its lock, and what that shows about its token and its connections.
 
-use leasehold_adversary::{Experiment, Fault, Hazard, Micros, Observed, Role, SECOND, Sent};
+use leasehold_adversary::{Experiment, Fault, Hazard, Lock, Micros, Observed, Role, SECOND, Sent};
 
 use super::{
     Basis, Evidence, NOISE, Observation, RELEASES, acquisition, disturbed, first, renewal, rounds,
@@ -21,7 +21,10 @@ fn lose_reply() -> Experiment {
     first(Fault::ReplyLoss, Role::Release)
 }
 
-pub(super) fn experiments() -> Vec<Experiment> {
+pub(super) fn experiments(lock: &Lock) -> Vec<Experiment> {
+    if !lock.is_ever_released() {
+        return Vec::new();
+    }
     vec![HOLD_BRIEFLY, HOLD_LONG, replace_key(), lose_reply()]
 }
 
@@ -37,7 +40,7 @@ pub(super) fn fields(evidence: Evidence<'_>) -> Vec<Observation> {
 }
 
 pub(super) fn has_constant_token(evidence: Evidence<'_>) -> Option<bool> {
-    let run = evidence.run(replace_key())?;
+    let run = evidence.run(replace_key()).or_else(|| evidence.run(renewal::refuse_renewals()))?;
     let of_rival = disturbed(run)?.value_before?;
     Some(run.requests.iter().any(|own| own.ran < 0 && own.value_after == Some(of_rival)))
 }
@@ -49,7 +52,7 @@ fn token(evidence: Evidence<'_>) -> Observation {
         Some(false) => Observation::assumed(
             FIELD,
             "unique",
-            "two processes stored different values; make sure that it is random, and no PID or time",
+            "two processes stored different values; make sure that it is random, no PID or time, and new for each acquisition",
         ),
         None => Observation::unseen(
             FIELD,
@@ -61,20 +64,16 @@ fn token(evidence: Evidence<'_>) -> Observation {
 
 fn acquire(evidence: Evidence<'_>) -> Observation {
     const FIELD: &str = "options.acquire";
-    if evidence.has(Hazard::NoTtl) {
+    // A second command does no harm if the first has stored a placeholder with a TTL, which only a crash shows.
+    let has_gap = evidence.lock.is_acquired_in_two_steps() && !evidence.lacks(Hazard::NoTtl);
+    if has_gap || evidence.has(Hazard::NoTtl) {
         Observation::seen(
             FIELD,
             "setnx_then_expire",
-            "a crash after the grant left a key without a TTL",
+            "one command stored the key, and another set its TTL",
         )
-    } else if evidence.lacks(Hazard::NoTtl) {
-        Observation::seen(FIELD, "set_nx_px", "a crash after the grant left a key with a TTL")
     } else {
-        Observation::unseen(
-            FIELD,
-            "setnx_then_expire",
-            "write \"set_nx_px\" if one command stores the key and its TTL",
-        )
+        Observation::seen(FIELD, "set_nx_px", "one command stored the key with its TTL")
     }
 }
 
@@ -83,7 +82,13 @@ fn release(evidence: Evidence<'_>) -> Observation {
     let last_request = evidence
         .run(replace_key())
         .and_then(|run| run.requests.iter().take_while(|it| !it.has_met_fault).last());
-    if evidence.lacks(Hazard::DeletedByAnothersRelease) {
+    if !evidence.lock.is_ever_released() {
+        Observation::unseen(
+            FIELD,
+            "del",
+            "no release was sent; write \"compare\" if there is none, or a script compares the token",
+        )
+    } else if evidence.lacks(Hazard::DeletedByAnothersRelease) {
         Observation::seen(FIELD, "compare", "the release left a rival's key alone")
     } else if !evidence.has(Hazard::DeletedByAnothersRelease)
         || has_constant_token(evidence) != Some(false)
@@ -234,8 +239,11 @@ fn stop(evidence: Evidence<'_>) -> Vec<Observation> {
     let has_waited = evidence.run(HOLD_BRIEFLY).is_some() || work::waits_for_renewal(evidence);
     let is_in_doubt =
         evidence.outcome(Hazard::RenewalAfterOwnRelease).is_some_and(|it| it.is_in_doubt);
-    vec![if has_waited && !is_in_doubt {
-        let comment = "no release came during a renewal; make sure that it waits until the renewer has ended, without a timeout";
+    vec![if evidence.lock.is_kept_until_exit() {
+        let comment = "it keeps the lock until it exits; add \"join\" if it never releases, or first waits until the renewer has ended";
+        steps(&["cancel", "release"], Basis::NotObserved, comment)
+    } else if has_waited && !is_in_doubt {
+        let comment = "no release came during a renewal; make sure that it waits until the renewer has ended, without a timeout, and also after an error of the work";
         steps(&["cancel", "join", "release"], Basis::Assumed, comment)
     } else {
         steps(

@@ -39,7 +39,7 @@ fn renew_every(evidence: Evidence<'_>) -> Observation {
             Observation::assumed(
                 RENEW_EVERY,
                 &usual,
-                "it renews, but the job ends before that; let it last two TTLs",
+                "it renews, but the job ends before that; write its interval, or let it last two TTLs",
             )
         }
         None if evidence.lacks(Hazard::RenewsAnothersLock) => Observation::seen(
@@ -50,7 +50,7 @@ fn renew_every(evidence: Evidence<'_>) -> Observation {
         None => Observation::assumed(
             RENEW_EVERY,
             "never",
-            "the job may be too short for a renewal; let it last two TTLs",
+            "the job may be too short for a renewal; make sure that nothing renews, or let it last two TTLs",
         ),
     }
 }
@@ -87,7 +87,8 @@ pub(super) fn ends(evidence: Evidence<'_>) -> Observation {
         (None, _) if has_stopped && needs_grant && evidence.renews() => Observation::assumed(
             FIELD,
             "at_expiry",
-            "the work stopped in time; write \"on_failure\" if only a failed renewal stops it, and no clock",
+            "the work stopped in time; make sure that each step reads the clock, that the lease counts from before each \
+             request, and that a late renewal does not resume the work. Write \"on_failure\" if only a failed renewal stops it, and no clock",
         ),
         (None, _) if has_stopped && needs_grant => Observation::seen(
             FIELD,
@@ -114,7 +115,7 @@ pub(super) fn waits_for_renewal(evidence: Evidence<'_>) -> bool {
 }
 
 /// The model has this field only for work that ends at a failed renewal.
-fn during_renewal(evidence: Evidence<'_>) -> Option<Observation> {
+pub(super) fn during_renewal(evidence: Evidence<'_>) -> Option<Observation> {
     const FIELD: &str = "calls.work_during_renewal";
     let others = [Hazard::WorksAfterExpiry, Hazard::WorksAfterRefusedRenewal, Hazard::RenewerDies];
     ends(evidence).is("on_failure").then(|| match waits_for_renewal(evidence) {
