@@ -40,6 +40,17 @@ pub(crate) struct TestCase {
     pub(crate) details: Vec<String>,
 }
 
+impl TestCase {
+    /// The verdict of a command on one trace or seed.
+    pub(crate) fn of_run(command: &str, run: &str, status: ExitStatus, verdict: &str) -> TestCase {
+        TestCase {
+            name: run.to_owned(),
+            message: verdict.to_owned(),
+            ..whole_command(command, &Ok(status))
+        }
+    }
+}
+
 /// Runs a command that may add test cases, and publishes them. They never look better than its exit
 /// code.
 pub(crate) fn publishing(
@@ -178,6 +189,7 @@ fn group(
         ("tests", cases.len().to_string()),
         ("failures", count(cases, TestResult::Failed).to_string()),
         ("errors", count(cases, TestResult::Error).to_string()),
+        ("skipped", count(cases, TestResult::Skipped).to_string()),
     ];
     let attributes = attributes.iter().map(|(name, value)| (*name, value.as_str()));
     writer

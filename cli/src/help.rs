@@ -33,6 +33,8 @@ pub(crate) const OUTPUT: &str = "Output";
 /// The heading of the options that say how to reach the user's servers.
 #[cfg(servers)]
 pub(crate) const CONNECTION: &str = "Connection";
+/// The heading of the options that test Leasehold's own lock.
+pub(crate) const LIBRARY: &str = "Leasehold's library";
 /// The heading of the options that users do not need for their own lock. They come last.
 pub(crate) const RESEARCH: &str = "For research and for work on Leasehold itself";
 

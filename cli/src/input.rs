@@ -1,5 +1,7 @@
 //! Reads the user's files, however an editor or a shell has saved them.
 
+mod kind;
+
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
@@ -8,6 +10,7 @@ use json_comments::StripComments;
 use serde::de::DeserializeOwned;
 
 use crate::exit::Failure;
+pub(crate) use kind::InputKind;
 
 /// The size limit of a file, in MiB.
 const MAX_MIB: u64 = 64;

@@ -7,7 +7,7 @@ use comfy_table::{
 };
 use serde::Serialize;
 
-use crate::exit::{Failure, print_styled, print_verbatim};
+use crate::exit::{ExitStatus, Failure, print_styled, print_verbatim};
 use crate::layout::{Stream, WIDTH, fitted, printable_lines, wrapped_for};
 
 /// How serious a finding is. The order is that in which findings are sorted.
@@ -35,6 +35,7 @@ enum Block {
     Heading { depth: usize, text: String },
     Text(String),
     Item(String),
+    Advice(String),
     Code(String),
     Verbatim(String),
     Table { header: Vec<String>, rows: Vec<Vec<String>> },
@@ -59,6 +60,11 @@ impl<T: Serialize> Report<T> {
     /// Adds an entry of a list.
     pub(crate) fn item(&mut self, text: impl Into<String>) {
         self.blocks.push(Block::Item(shown(text)));
+    }
+
+    /// Says what to do about the last finding, below its details.
+    pub(crate) fn advice(&mut self, text: impl Into<String>) {
+        self.blocks.push(Block::Advice(shown(text)));
     }
 
     /// Sets what follows apart, unless that was just done.
@@ -103,6 +109,20 @@ impl<T: Serialize> Report<T> {
         self.blocks.push(Block::Finding { level, text: shown(text), advice: shown(advice) });
     }
 
+    /// Adds one finding that only names several, unless there are none.
+    pub(crate) fn names(
+        &mut self,
+        level: Level,
+        label: &str,
+        names: impl Iterator<Item: Into<String>>,
+    ) {
+        let mut names: Vec<String> = names.map(Into::into).collect();
+        names.dedup();
+        if !names.is_empty() {
+            self.finding(level, format!("{label}{}", names.join(", ")), "");
+        }
+    }
+
     /// Prints the report to standard output.
     pub(crate) fn print(&self, json: bool) -> Result<(), Failure> {
         if json {
@@ -132,6 +152,7 @@ impl<T: Serialize> Report<T> {
                 }
                 Block::Text(text) => wrapped(text, 0),
                 Block::Item(text) => wrapped(&format!("- {text}"), 2),
+                Block::Advice(text) => wrapped(&format!("  → {text}"), 2),
                 Block::Code(text) => columns
                     .map_or_else(|| indented(text), |columns| fitted(&indented(text), columns)),
                 Block::Verbatim(text) => indented(text),
@@ -163,7 +184,7 @@ impl<T: Serialize> Report<T> {
             in_list = is_item;
             text += &match block {
                 Block::Heading { depth, text } => format!("{} {text}", "#".repeat(*depth)),
-                Block::Text(text) => text.clone(),
+                Block::Text(text) | Block::Advice(text) => text.clone(),
                 Block::Item(text) => format!("- {text}"),
                 Block::Code(text) | Block::Verbatim(text) => {
                     format!("```text\n{}\n```", text.trim_end())
@@ -183,6 +204,16 @@ impl<T: Serialize> Report<T> {
 /// Any text of a report may quote a file, an argument or a server.
 fn shown(text: impl Into<String>) -> String {
     printable_lines(&text.into())
+}
+
+impl From<ExitStatus> for Level {
+    fn from(status: ExitStatus) -> Level {
+        match status {
+            ExitStatus::Success => Level::Ok,
+            ExitStatus::Truncated => Level::Warning,
+            ExitStatus::Failed | ExitStatus::Unsuitable => Level::Error,
+        }
+    }
 }
 
 impl Level {

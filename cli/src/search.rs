@@ -181,6 +181,10 @@ impl Searcher for LimitedSearcher<'_> {
         self.limits.shortest_traces(name, scope, wanted, &self.on_progress())
     }
 
+    fn reduced(&self, trace: Trace) -> Trace {
+        leasehold_sim::tidied(trace)
+    }
+
     fn with_real_rival(&self, _: &str, possible: &Trace) -> Option<Trace> {
         self.limits.run(&self.on_progress(), |control| with_real_rival(possible, control)).0
     }

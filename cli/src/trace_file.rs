@@ -7,14 +7,16 @@ use std::path::{Path, PathBuf};
 use leasehold_world::Trace;
 
 use crate::exit::Failure;
-use crate::input::read_history;
+use crate::input::{InputKind, read_history};
 use crate::output::write;
 use crate::root_causes;
 
 /// Reads a trace file.
 pub(crate) fn read(path: &Path) -> Result<Trace, Failure> {
     let text = read_history(path)?;
-    text.parse().map_err(|error| Failure::Trace { path: path.to_owned(), error })
+    text.parse().map_err(|error| {
+        InputKind::Trace.or_neighbour(path, Failure::Trace { path: path.to_owned(), error })
+    })
 }
 
 /// The name of a trace file, without the extension.

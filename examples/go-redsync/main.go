@@ -7,14 +7,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/go-redsync/redsync/v4"
+	redsyncredis "github.com/go-redsync/redsync/v4/redis"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
 )
@@ -28,11 +31,15 @@ func main() {
 	if len(os.Args) != 2 || !slices.Contains([]string{"cancel", "sleep", "join"}, os.Args[1]) {
 		log.Fatal("usage: job cancel|sleep|join")
 	}
-	options, err := redis.ParseURL(os.Getenv("REDIS_URL"))
-	if err != nil {
-		log.Fatal("REDIS_URL: ", err)
+	var pools []redsyncredis.Pool
+	for _, url := range strings.Split(cmp.Or(os.Getenv("REDIS_URLS"), os.Getenv("REDIS_URL")), ",") {
+		options, err := redis.ParseURL(url)
+		if err != nil {
+			log.Fatal("REDIS_URLS or REDIS_URL: ", err)
+		}
+		pools = append(pools, goredis.NewPool(redis.NewClient(options)))
 	}
-	locks := redsync.New(goredis.NewPool(redis.NewClient(options)))
+	locks := redsync.New(pools...)
 	if err := run(locks.NewMutex("lock:orders", redsync.WithExpiry(ttl)), os.Args[1]); err != nil {
 		log.Fatal(err)
 	}

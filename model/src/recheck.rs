@@ -300,6 +300,10 @@ impl<S: Searcher> Searcher for Focused<'_, S> {
         self.inner.shortest(name, scope, wanted)
     }
 
+    fn reduced(&self, trace: Trace) -> Trace {
+        self.inner.reduced(trace)
+    }
+
     fn with_real_rival(&self, name: &str, possible: &Trace) -> Option<Trace> {
         self.inner.with_real_rival(name, possible)
     }

@@ -270,6 +270,9 @@ pub trait Searcher {
     /// Calls [`with_real_rival`](crate::with_real_rival).
     fn with_real_rival(&self, name: &str, possible: &Trace) -> Option<Trace>;
 
+    /// The same counterexample without the steps that it does not need. The simulator has that reduction.
+    fn reduced(&self, trace: Trace) -> Trace;
+
     /// Is told what is known after each search.
     fn report_progress(&self, _so_far: &Verdict) {}
 }

@@ -52,7 +52,7 @@ pub use outcome::{Broken, Outcome};
 pub use plan::{Clocks, Latency, LongRun, Plan, Workload};
 pub use quantiles::{Quantiles, QuantilesError};
 pub use replayed::{Replayed, TraceFailure, failures};
-pub use shrink::{ShrinkError, Shrunk, shrink, shrink_keeping_durations};
+pub use shrink::{ShrinkError, Shrunk, shrink, shrink_keeping_durations, tidied};
 pub use stats::{Count, Counter, ReportKind, Stats};
 
 use leasehold_protocol::{Micros, Ticks};

@@ -479,6 +479,7 @@ pub(super) const TOPICS: &[Topic] = &[
         page: Some("validation.md"),
         examples: &[
             ("Repeat a saved failure on servers started for it", "leasehold validate race.trace"),
+            ("Repeat the failure of a seed", "leasehold validate 76 --description lock.toml"),
             (
                 "Test the library on your running server",
                 "leasehold validate --node redis://localhost",

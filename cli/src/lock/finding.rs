@@ -7,14 +7,11 @@ use leasehold_model::verdict::Violation;
 use leasehold_world::{LockFailure, Named, Property, Trace};
 use serde::{Serialize, Serializer};
 
-use super::{short_story, story};
+use super::{lanes, story};
 use crate::exit::Failure;
 use crate::layout::{printable, shell_word};
-use crate::report::{Level, Report, coloured};
+use crate::report::{Level, Report};
 use crate::trace_file::{trace_name, write_trace};
-
-/// The most lines of a trace that are printed without --verbose.
-const MOST_LINES: usize = 14;
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Finding {
@@ -37,6 +34,9 @@ pub(crate) struct Finding {
     /// The command that shows the whole run of that seed.
     #[serde(skip_serializing_if = "Option::is_none")]
     seed_command: Option<String>,
+    /// What names that run to `replay`.
+    #[serde(skip)]
+    seed_arguments: Option<String>,
     /// The option with which a replay gives the same verdict.
     #[serde(skip)]
     description_option: String,
@@ -76,6 +76,7 @@ impl Finding {
             steps: trace.as_ref().map(|trace| trace.steps.len()),
             seed: trace.as_ref().and_then(|trace| trace.seed),
             seed_command: None,
+            seed_arguments: None,
             description_option: String::new(),
             fewer_servers: None,
             trace_file: None,
@@ -88,13 +89,14 @@ impl Finding {
     pub(crate) fn set_description(&mut self, description: &Path) {
         let property = property_word(self.property, self.named);
         let file = shell_word(description);
+        let arguments =
+            self.seed.map(|seed| format!("{seed} --description {file} --property {property}"));
+        self.seed_command = arguments.as_ref().map(|it| format!("leasehold replay {it}"));
         // A pipe cannot be read again.
         if description.is_file() {
             self.description_option = format!(" --description {file}");
+            self.seed_arguments = arguments;
         }
-        self.seed_command = self.seed.map(|seed| {
-            format!("leasehold replay {seed} --description {file} --property {property}")
-        });
     }
 
     /// Writes the trace and its picture to files that are named after `prefix` and the failure.
@@ -114,15 +116,15 @@ impl Finding {
     /// Its picture and seed, and the commands that repeat it.
     pub(super) fn next_steps(&self) -> Vec<String> {
         let trace = self.trace_file.as_ref().map(|file| shell_word(file.as_ref()));
+        let of_trace = trace.as_ref().map(|it| format!("{it}{}", self.description_option));
+        let replayed = self.seed_arguments.as_ref().or(of_trace.as_ref());
+        // The replay of a seed ends with its command for real servers.
+        let validated = trace.as_ref().filter(|_| self.seed_arguments.is_none());
         let lines = [
-            self.fewer_servers.clone(),
             self.picture_file.as_ref().map(|file| format!("picture: {}", printable(file))),
             self.seed.map(|seed| format!("seed:    {seed}")),
-            self.seed_command.as_ref().map(|command| format!("rerun:   {command}")),
-            trace
-                .as_ref()
-                .map(|it| format!("replay:  leasehold replay {it}{}", self.description_option)),
-            trace.as_ref().map(|it| format!("on real Redis: leasehold validate {it}")),
+            replayed.map(|run| format!("replay:  leasehold replay {run}")),
+            validated.map(|run| format!("on real Redis: leasehold validate {run}")),
         ];
         lines.into_iter().flatten().collect()
     }
@@ -131,19 +133,6 @@ impl Finding {
     pub(super) fn labelled(&self) -> String {
         let cause = self.named.cause.map(|cause| format!("\nCause: {}", cause.labelled()));
         format!("{} [{}]{}", self.sentence, self.named.failure.id(), cause.unwrap_or_default())
-    }
-
-    /// The names of the `group` of errors that have its cause, and what to change.
-    pub(super) fn fix(&self, group: &[Named]) -> String {
-        let mut names: Vec<&str> = group.iter().map(|named| named.failure.id()).collect();
-        names.dedup();
-        let cause = self.named.cause.map(LockFailure::id).filter(|id| !names.contains(id));
-        let cause = cause.map_or(String::new(), |id| format!(" (cause: {id})"));
-        let accept = match self.origin {
-            Origin::Library => "\nIf you accept this limit, remove it from deny.",
-            Origin::Lifecycle | Origin::Fault | Origin::Step => "",
-        };
-        format!("{}{cause}\n→ {}{accept}", coloured(Level::Error, &names.join(", ")), self.remedy)
     }
 
     /// Adds it to a report, for the `group` of failures that have its cause.
@@ -168,22 +157,31 @@ impl Finding {
         let fails = self.severity == Severity::Error;
         let is_detailed = fails || verbose && self.severity != Severity::Harmless;
         let text = format!("{label}{}{}", self.labelled(), same_cause(group));
-        // The remedies of errors end the report.
-        let remedy = if is_detailed && !fails { self.remedy.as_str() } else { "" };
-        report.finding(level, text, remedy);
+        report.finding(level, text, "");
         if !is_detailed {
             return;
         }
-        let mut lines = match &self.trace {
-            None => vec![
-                "The search for its trace was stopped; raise --timeout or --memory.".to_owned(),
-            ],
-            Some(trace) if verbose => story(trace),
-            Some(trace) if is_first => short_story(trace, MOST_LINES),
-            Some(_) => Vec::new(),
-        };
-        lines.extend(self.next_steps());
-        report.code(lines.join("\n"));
+        match &self.trace {
+            None => {
+                report.code("The search for its trace was stopped; raise --timeout or --memory.")
+            }
+            Some(trace) if verbose => report.code(self.details(trace).join("\n")),
+            Some(trace) if is_first => report.code(lanes(trace)),
+            Some(_) => {}
+        }
+        let is_denied_limit = fails && self.origin == Origin::Library;
+        let accept =
+            if is_denied_limit { "\nIf you accept this limit, remove it from deny." } else { "" };
+        report.advice(format!("{}{accept}", self.remedy));
+    }
+
+    /// The exact steps of its trace, and how to repeat them.
+    pub(super) fn details(&self, trace: &Trace) -> Vec<String> {
+        story(trace)
+            .into_iter()
+            .chain(self.fewer_servers.clone())
+            .chain(self.next_steps())
+            .collect()
     }
 }
 
@@ -213,7 +211,7 @@ pub(crate) fn by_cause<T>(
     groups
 }
 
-/// For failures with one cause, of which the first is shown: a line that names the others.
+/// For failures with one cause, of which the first is shown: a sentence that names the others.
 pub(crate) fn same_cause(group: &[Named]) -> String {
     let is_new = |it: &LockFailure| ![group[0].failure, group[0].root()].contains(it);
     let others = group.iter().map(|named| named.failure).filter(is_new);
@@ -221,6 +219,6 @@ pub(crate) fn same_cause(group: &[Named]) -> String {
     if others.is_empty() {
         String::new()
     } else {
-        format!("\nIt also leads to {}.", others.join(", "))
+        format!(" It also leads to {}.", others.join(", "))
     }
 }

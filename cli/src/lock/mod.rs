@@ -18,10 +18,10 @@ use finding::Finding;
 pub(crate) use finding::{by_cause, property_word, same_cause};
 pub(crate) use outcome::{Outcome, pass_word};
 pub(crate) use settings::SettingsFile;
-pub(crate) use story::{short_story, story};
+pub(crate) use story::{lanes, story};
 
 use crate::exit::Failure;
-use crate::input::read_text;
+use crate::input::{InputKind, read_text};
 
 /// Where counterexamples are saved without --save.
 pub(crate) const DEFAULT_FOLDER: &str = "counterexamples";
@@ -52,10 +52,14 @@ impl LockFile {
             line.starts_with('{') || line.starts_with('/') && !has_extension("toml")
         });
         if looks_like_json || has_extension("json") {
-            return Ok(LockFile::Settings(Box::new(SettingsFile::parse(path, text)?)));
+            let settings = SettingsFile::parse(path, text)
+                .map_err(|it| InputKind::Settings.or_neighbour(path, it))?;
+            return Ok(LockFile::Settings(Box::new(settings)));
         }
-        let description =
-            text.parse().map_err(|error| Failure::Lock { path: path.to_owned(), error })?;
+        let description = text.parse().map_err(|error| {
+            InputKind::Description
+                .or_neighbour(path, Failure::Lock { path: path.to_owned(), error })
+        })?;
         Ok(LockFile::Description(Box::new(description)))
     }
 }

@@ -135,7 +135,9 @@ impl Outcome {
 
     pub(crate) fn add_to<T: Serialize>(&self, report: &mut Report<T>, verbose: bool) {
         report.heading(1, format!("{} {}: {}", printable(&self.file), self.verdict(), self.lock));
-        if let Some(assumption) = &self.assumption {
+        // While there are errors, all else shrinks to its name.
+        let has_only_errors = self.status == Status::Fails && !verbose;
+        if let Some(assumption) = self.assumption.as_ref().filter(|_| !has_only_errors) {
             report.finding(Level::Warning, labelled(assumption), "");
         }
         for text in &self.unchecked {
@@ -146,14 +148,15 @@ impl Outcome {
         } else {
             by_cause(&self.findings, |it| (it.severity, it.named))
         };
-        for (index, (finding, group)) in groups.iter().enumerate() {
+        let shown =
+            groups.iter().filter(|(it, _)| it.severity == Severity::Error || !has_only_errors);
+        for (index, (finding, group)) in shown.enumerate() {
             finding.add_to(report, group, index == 0, verbose);
         }
-        for caution in &self.cautions {
-            report.finding(Level::Warning, labelled(caution), how_to_allow(caution));
-        }
-        for caution in &self.allowed_cautions {
-            report.finding(Level::Note, format!("allowed by the file: {}", labelled(caution)), "");
+        if has_only_errors {
+            self.add_names(report);
+        } else {
+            self.add_cautions(report);
         }
         if self.status() == ExitStatus::Truncated {
             report.finding(
@@ -164,7 +167,31 @@ impl Outcome {
         }
         let is_brief = matches!(self.status, Status::Fails | Status::Passes) && !verbose;
         let scope = if is_brief { &self.short_scope } else { &self.scope };
-        scope.iter().for_each(|text| report.text(text));
+        if has_only_errors {
+            let servers =
+                self.with(Severity::Error).next().and_then(|first| first.fewer_servers.as_ref());
+            report.text(Vec::from_iter(scope.iter().chain(servers).cloned()).join(" "));
+        } else {
+            scope.iter().for_each(|text| report.text(text));
+        }
+        self.guesses.iter().for_each(|text| report.text(text));
+    }
+
+    fn add_cautions<T: Serialize>(&self, report: &mut Report<T>) {
+        for caution in &self.cautions {
+            report.finding(Level::Warning, labelled(caution), how_to_allow(caution));
+        }
+        for caution in &self.allowed_cautions {
+            report.finding(Level::Note, format!("allowed by the file: {}", labelled(caution)), "");
+        }
+    }
+
+    fn add_names<T: Serialize>(&self, report: &mut Report<T>) {
+        let names = |severity| self.with(severity).map(|it| it.named.failure.id().to_owned());
+        let cautions = self.assumption.iter().chain(&self.cautions).map(Caution::id);
+        report.names(Level::Warning, "", names(Severity::Warning).chain(cautions));
+        let allowed = names(Severity::Allowed).chain(self.allowed_cautions.iter().map(Caution::id));
+        report.names(Level::Note, "allowed by the file: ", allowed);
     }
 
     /// Ends the report on a file that passes. `option` shows the details, unless they have been shown.
@@ -212,26 +239,23 @@ impl Outcome {
         if absent.is_empty() { "an error".to_owned() } else { absent.join(" or ") }
     }
 
-    /// Ends a report on some files with their errors and a fix for each, because a terminal and the
-    /// log of a job show the end. The last line is the hint for the worst failure.
+    /// Ends a report with the commands for its first error, because a terminal and the log of a job show the end. Of
+    /// several files, it first names those that do not pass.
     pub(crate) fn add_ending<T: Serialize>(outcomes: &[&Outcome], report: &mut Report<T>) {
-        for outcome in outcomes {
-            let file = printable(&outcome.file);
-            let errors = by_cause(outcome.with(Severity::Error), |it| (it.severity, it.named));
-            if !errors.is_empty() {
-                report.heading(1, format!("{} to fix in {file}:", counted(errors.len(), "error")));
-            } else if outcomes.len() > 1 && !outcome.passed {
-                report.heading(1, format!("{file} is {}; see above.", outcome.verdict()));
-            }
-            for (error, group) in errors {
-                report.item(error.fix(&group));
-            }
-            outcome.guesses.iter().for_each(|text| report.text(text));
+        let failed = || outcomes.iter().filter(|it| !it.passed);
+        for outcome in failed().filter(|_| outcomes.len() > 1) {
+            let errors =
+                Vec::from_iter(outcome.with(Severity::Error).map(|it| it.named.failure.id()));
+            let reason = if errors.is_empty() { "see above".to_owned() } else { errors.join(", ") };
+            report.item(format!("{} {}: {reason}", printable(&outcome.file), outcome.verdict()));
         }
-        let findings = outcomes.iter().filter(|it| !it.passed).flat_map(|it| &it.findings);
-        let shown = findings.filter(|finding| finding.severity != Severity::Harmless);
-        if let Some(worst) = shown.min_by_key(|finding| finding.severity) {
-            report.text(worst.named.root().hint());
+        let shown =
+            failed().flat_map(|it| &it.findings).filter(|it| it.severity != Severity::Harmless);
+        let Some(worst) = shown.min_by_key(|finding| finding.severity) else { return };
+        report.text(worst.named.root().hint());
+        let steps = worst.next_steps();
+        if worst.severity == Severity::Error && !steps.is_empty() {
+            report.code(steps.join("\n"));
         }
     }
 

@@ -1,10 +1,10 @@
 //! The steps of a counterexample, as lines of text.
 
 use leasehold_protocol::Micros;
-use leasehold_sim::notes;
+use leasehold_sim::{Replayed, notes};
 use leasehold_world::{Property, Trace, WorldTime, counted};
 
-use crate::layout::printable;
+use crate::layout::{Stream, printable};
 
 /// The numbered steps of a trace, with successive ticks on one line.
 pub(crate) fn story(trace: &Trace) -> Vec<String> {
@@ -32,18 +32,10 @@ pub(crate) fn story(trace: &Trace) -> Vec<String> {
     lines
 }
 
-/// The [`story`] in about `most` lines. If it is longer, it loses the replies after which a client only
-/// goes on waiting, and then its beginning, apart from what a wrong clock or a crash does there.
-pub(crate) fn short_story(trace: &Trace, most: usize) -> Vec<String> {
-    let mut lines = story(trace);
-    if lines.len() > most {
-        lines.retain(|line| !line.contains(" receives ") || line.contains(';'));
-    }
-    if lines.len() > most {
-        let end = lines.split_off(lines.len() + 1 - most);
-        lines.retain(|line| line.contains("'s clock") || line.contains(" crashes "));
-        lines.push("…".to_owned());
-        lines.extend(end);
-    }
-    lines
+/// The run in lanes, for an indented block of a report.
+pub(crate) fn lanes(trace: &Trace) -> String {
+    // Logs of CI are read in narrow windows too.
+    let width = Stream::Output.columns().unwrap_or(80) - 4;
+    let lanes = Replayed::new(trace).and_then(|replayed| leasehold_draw::lanes(&replayed, width));
+    lanes.unwrap_or_else(|_| story(trace)).join("\n")
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use leasehold_model::description::{Description, Severity};
 use leasehold_world::{LockFailure, Property};
 
+use super::Outcome;
 use super::outcome::{how_to_allow, labelled};
-use super::{Outcome, story};
 use crate::ci::{TestCase, TestResult};
 
 impl Outcome {
@@ -36,8 +36,7 @@ impl Outcome {
                 details: finding
                     .trace
                     .iter()
-                    .flat_map(story)
-                    .chain(finding.next_steps())
+                    .flat_map(|trace| finding.details(trace))
                     .chain(self.guesses.clone())
                     .collect(),
                 ..case(finding.named.failure.id())

@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use crate::input::InputKind;
+
 /// How many bytes are read to recognise a file. This leaves room for comments at its top.
 const START: u64 = 1 << 16;
 
@@ -24,7 +26,6 @@ pub(crate) enum Kind {
 impl Kind {
     pub(super) fn of(text: &str) -> Kind {
         let text = text.trim_start().to_ascii_lowercase();
-        let has_line = |start| text.lines().any(|line| line.trim_start().starts_with(start));
         let has_element = |tag| text.starts_with('<') && text.contains(tag);
         if text.starts_with("<!doctype html>") {
             Kind::Page
@@ -32,7 +33,7 @@ impl Kind {
             Kind::Junit
         } else if has_element("<svg") {
             Kind::Picture
-        } else if has_line("leasehold trace ") || has_line("{") && text.contains("\"delay_ms\"") {
+        } else if matches!(InputKind::of(&text), Some(InputKind::Trace | InputKind::ClientPlan)) {
             Kind::Run
         } else if text.starts_with("# soak of") || text.starts_with("# a soak of") {
             Kind::Soak

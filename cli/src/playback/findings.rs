@@ -93,6 +93,18 @@ impl Findings {
         ExitStatus::of(self.all.iter().all(|found| found.severity != Severity::Error), false)
     }
 
+    /// The status in words.
+    pub(crate) fn verdict(&self) -> String {
+        let errors = self.all.iter().filter(|found| found.severity == Severity::Error);
+        let mut names = Vec::from_iter(errors.map(|found| found.named.failure.id()));
+        names.dedup();
+        match self.shown().next() {
+            _ if !names.is_empty() => format!("this run fails with {}", names.join(", ")),
+            Some(_) => "no error in this run".to_owned(),
+            None => "no failure in this run".to_owned(),
+        }
+    }
+
     /// The failures that happen in this step.
     pub(crate) fn in_step(&self, number: usize) -> impl Iterator<Item = &Found> {
         self.shown().filter(move |found| found.step == number)
@@ -117,7 +129,7 @@ impl Findings {
         report
     }
 
-    /// The last line of the output.
+    /// Where to read more.
     pub(crate) fn hint(&self, explained: &[Explanation]) -> Option<String> {
         let main = self.shown().next().map(|found| found.named.root());
         Some(main.or(explained.last().map(|last| last.failure))?.hint())

@@ -11,7 +11,7 @@ use leasehold_world::counted;
 use serde::Serialize;
 
 use crate::exit::{ExitStatus, Failure};
-use crate::input::read_json;
+use crate::input::{InputKind, read_json};
 use crate::layout::bar;
 use crate::output::write;
 use crate::progress::stop_on_signal;
@@ -34,7 +34,8 @@ pub(crate) fn load(source: &str, is_seed: bool) -> Result<Option<Plan>, Failure>
     let path = PathBuf::from(source);
     if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(EXTENSION)) {
         let remedy = "`leasehold replay --client 0 --save example.json` writes a valid one";
-        let plan: Plan = read_json(&path, "plan", remedy)?;
+        let plan: Plan = read_json(&path, "plan", remedy)
+            .map_err(|it| InputKind::ClientPlan.or_neighbour(&path, it))?;
         plan.validate().map_err(|error| Failure::Input { path, reason: error.to_string() })?;
         return Ok(Some(plan));
     }
@@ -96,12 +97,17 @@ fn replay_report(replayed: Replayed<'_>) -> Report<Replayed<'_>> {
     for kind in &kinds {
         report.finding(Level::Error, kind.failure().labelled(), kind.failure().remedy());
     }
-    if kinds.is_empty() {
-        report.finding(Level::Ok, success(!predicted.is_empty()), "");
-    }
     let worst = kinds.first().map(|kind| kind.failure());
     if let Some(failure) = worst.or(predicted.first().map(|(_, cause)| cause.failure())) {
         report.text(failure.hint());
+    }
+    report.names(
+        Level::Error,
+        "this run fails with ",
+        kinds.iter().map(|kind| kind.failure().id()),
+    );
+    if kinds.is_empty() {
+        report.finding(Level::Ok, success(!predicted.is_empty()), "");
     }
     report
 }

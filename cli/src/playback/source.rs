@@ -134,11 +134,14 @@ impl Source {
         };
         // A search for a cause may have found it in another seed.
         let seed = run.trace.seed.unwrap_or(seed);
-        let lock = match &self.description {
-            Some(path) => format!(" --description {}", shell_word(path)),
-            None => command_line(&options.options()?),
-        };
         let property = property_word(found.property, found.named);
+        if let Some(path) = &self.description {
+            return Ok(format!(
+                "leasehold validate {seed} --description {} --property {property}",
+                shell_word(path)
+            ));
+        }
+        let lock = command_line(&options.options()?);
         Ok(format!(
             "leasehold shrink {seed}{lock} --property {property} --save {seed}.trace\n\
              leasehold validate {seed}.trace"

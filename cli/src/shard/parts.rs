@@ -10,7 +10,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::{FORMAT, Shard, Stamp};
 use crate::exit::Failure;
-use crate::input::{parse_json, read_text};
+use crate::input::{InputKind, parse_json, read_text};
 
 const REMEDY: &str = "merge takes what `sim --json` prints, or `check` and `sim FILE` with --shard \
                       and --json; run this part again";
@@ -45,7 +45,8 @@ pub(crate) struct Part {
 impl Part {
     fn new(path: &Path, text: String) -> Result<Part, Failure> {
         let invalid = |reason| Failure::Input { path: path.to_owned(), reason };
-        let stamp: Stamp = parse_json(path, &text, "results", REMEDY)?;
+        let stamp: Stamp = parse_json(path, &text, "results", REMEDY)
+            .map_err(|it| InputKind::Shard.or_neighbour(path, it))?;
         if stamp.format > FORMAT {
             return Err(invalid(format!(
                 "format {} is newer than this program, which reads up to {FORMAT}; upgrade it",

@@ -82,7 +82,7 @@ fn failing_seeds_of_other_lifecycles_are_saved_only_with_the_option_save() {
         let trace: Trace = fs::read_to_string(path).unwrap().parse().unwrap();
         let property = trace.breaks.unwrap().name();
         assert!(name.contains(&property.replace(' ', "-")), "{name}: {property}");
-        let (code, timeline) = run(folder.path(), &["replay", path.to_str().unwrap()]);
+        let (code, timeline) = run(folder.path(), &["replay", "--verbose", path.to_str().unwrap()]);
         assert!(
             code == 1
                 && timeline.contains(&format!("*** {}\n", trace.breaks.unwrap().failure().id())),

@@ -24,7 +24,7 @@ fn assert_fits_100_columns(text: &str) {
 #[test]
 fn a_replay_ends_with_the_root_cause_and_the_steps_that_prove_it() {
     let path = scenario("03-tick-wins-tie-with-cancel");
-    let (code, text) = leasehold(&["replay", path.to_str().unwrap()]);
+    let (code, text) = leasehold(&["replay", "--verbose", path.to_str().unwrap()]);
     assert_eq!(code, 1);
     let end = &text[text.find("Step 13: c0 reads").unwrap()..]
         .replace(&*shlex::try_quote(path.to_str().unwrap()).unwrap(), "FILE");
@@ -42,6 +42,7 @@ error: step 13: A renewal arrived after the release of the same lease.
 To repeat it on real Redis:
     leasehold validate FILE
 More: leasehold explain renewal_after_own_release
+error: this run fails with renewal_after_own_release
 ";
     assert_eq!(end, wanted);
     assert_fits_100_columns(end);
@@ -52,7 +53,7 @@ fn a_lost_lease_is_explained() {
     let path = scenario("loss-renewal-unanswered");
     let (code, text) = leasehold(&["replay", path.to_str().unwrap()]);
     assert_eq!(code, 0);
-    let wanted = "c0 has lost its lease (lost: expired).\n    Cause: ";
+    let wanted = "c0 has lost its lease (lost: expired).\n        Cause: ";
     assert!(text.contains(wanted) && text.contains("[late_or_repeated_command]"), "{text}");
     let path = scenario("01-renewal-before-release");
     let (_, text) = leasehold(&["replay", path.to_str().unwrap()]);

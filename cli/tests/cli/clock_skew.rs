@@ -83,7 +83,7 @@ fn work_that_is_suspended_for_a_renewal_survives_a_small_skew() {
 fn a_margin_that_nobody_can_keep_does_not_count() {
     let folder = assert_verdict(USING, "jump = '7s', margin = '4s'", true);
     folder.write("lock.toml", format!("{USING}clocks = {{ jump = '3s', margin = '3s' }}"));
-    folder.expect("check lock.toml", 1, "[margin_not_kept]");
+    folder.expect("check lock.toml", 1, "margin_not_kept");
     folder.expect("check lock.toml", 1, "LockManager::using cannot end the work earlier");
     folder.expect("explain margin_not_kept", 0, "allow = ");
     folder.write(
@@ -158,7 +158,7 @@ fn real_servers_repeat_a_jump_of_the_given_size_nightly() {
 #[test]
 fn a_seed_whose_clock_jumps_back_is_shrunk() {
     let folder = Folder::with("unused", "");
-    folder.expect("replay 2 --profile jump", 1, "Reduced to the steps that matter");
+    folder.expect("replay 2 --profile jump", 1, "its clock jumps -");
     folder.expect("shrink 2 --profile jump", 0, "[key_outlives_ttl]");
 }
 

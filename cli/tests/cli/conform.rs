@@ -61,7 +61,7 @@ fn files_that_are_not_recordings_are_refused() {
     assert_eq!((code, error.lines().count()), (2, 1), "{error}");
     assert!(error.contains("no recordings (*.jsonl) in this directory"), "{error}");
     let file = folder.path().join("a.jsonl");
-    fs::write(&file, "leasehold trace 1\n").unwrap();
+    fs::write(&file, "some text\n").unwrap();
     let (code, _, error) = conform(&[file.to_str().unwrap()]);
     assert_eq!((code, error.lines().count()), (2, 1), "{error}");
     assert!(error.contains("a.jsonl: line 1: not a recording"), "{error}");

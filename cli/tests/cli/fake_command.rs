@@ -289,8 +289,11 @@ fn the_bug_of_the_tutorial_fails_and_its_fix_passes() {
     let Some(program) = available(program) else { return };
     let program = std::fs::canonicalize(&program[0]).unwrap();
     let folder = tempfile::tempdir().unwrap();
-    for (version, code, says) in [("bug", 1, "renewal_after_own_release"), ("fix", 0, "160 leases")]
-    {
+    for (version, code, says) in [
+        ("bug", 1, "renewal_after_own_release"),
+        ("fix", 0, "160 leases"),
+        ("safe", 0, "160 leases"),
+    ] {
         let arguments = ["fake", "--seeds=0..4", "--", program.to_str().unwrap(), version, "40"];
         let ended = leasehold(folder.path(), &arguments);
         assert!(ended.code == code && ended.stdout.contains(says), "{ended:?}");

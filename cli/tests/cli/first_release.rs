@@ -71,7 +71,7 @@ fn removed_options_name_their_replacement() {
 #[ignore = "slow"]
 fn the_hand_over_has_the_same_names() {
     let files = files();
-    assert_ends(&files.run("replay adopt.trace"), 1, "*** two_holders");
+    assert_ends(&files.run("replay adopt.trace --verbose"), 1, "*** two_holders");
     files.write("old.jsonl", include_str!("../first_release/hand-over.jsonl"));
     assert_ends(&files.run("conform old.jsonl"), 0, "followed 3 leases");
     assert_ends(&files.run("shrink adopt.trace"), 0, "c1 tries to adopt");
@@ -97,7 +97,7 @@ fn drift_prints_and_writes_its_report() {
 
 #[test]
 fn a_trace_violates_the_same_property() {
-    assert_ends(&files().run("replay old.trace"), 1, "*** renewal_after_own_release");
+    assert_ends(&files().run("replay old.trace --verbose"), 1, "*** renewal_after_own_release");
 }
 
 #[test]

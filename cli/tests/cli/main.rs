@@ -45,6 +45,7 @@ mod output;
 mod output_files;
 mod own_lock;
 mod parsers;
+mod path;
 mod premises;
 mod proxy;
 mod real_locks;

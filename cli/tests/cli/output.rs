@@ -127,7 +127,7 @@ fn a_diagram_has_one_unit_and_short_captions() {
     let files = Files::new();
     files.run("replay micros.trace --svg a.svg");
     let svg = files.read("a.svg");
-    assert!(svg.contains("9898.000 ms") && !svg.contains("9898000"), "{svg}");
+    assert!(svg.contains("TTL 10000 ms") && !svg.contains("000000"), "{svg}");
     assert!(svg.contains("FAILURE: renewal_after_own_release"), "{svg}");
     assert!(!svg.contains("also: "), "{svg}");
 }

@@ -91,10 +91,7 @@ fn the_tutorial_shows_tested_code() {
     let go = blocks(TUTORIAL, "go");
     assert!(include_str!("../../../tests/interop/go-redsync/tutorial/bug.go").contains(go[0]));
     assert!(include_str!("../../../tests/interop/go-redsync/tutorial/fix.go").contains(go[1]));
-    let recipes = include_str!("../../../docs/recipes.md");
-    for part in go[2..].iter().flat_map(|block| block.split("// ...\n")) {
-        assert!(recipes.contains(part.trim()), "{part}");
-    }
+    assert!(include_str!("../../../tests/interop/go-redsync/tutorial/safe.go").contains(go[2]));
 }
 
 #[test]
@@ -570,9 +567,11 @@ fn every_warning_has_a_name_that_can_be_allowed() {
         lines.map(|line| line.split(['[', ']']).nth(1).unwrap().to_owned()).collect::<Vec<_>>()
     };
     let names = annotations();
-    // A lock with its own renewer cannot have the first; `clock_skew` tests it, and `test_init` the second.
+    // This lock cannot have these. `clock_skew`, `test_init` and `premises` test them.
+    let elsewhere =
+        ["margin_not_kept", "assumed_values", "found_in_the_program", "retries_not_checked"];
     let kinds = leasehold_model::description::Caution::KINDS.into_iter();
-    for (id, _) in kinds.filter(|(id, _)| !["margin_not_kept", "assumed_values"].contains(id)) {
+    for (id, _) in kinds.filter(|(id, _)| !elsewhere.contains(id)) {
         assert!(names.iter().any(|name| name == id), "{names:?}");
         folder.expect(&format!("explain {id}"), 0, "allow = ");
     }

@@ -193,7 +193,11 @@ fn a_search_that_times_out_confirms_nothing_and_says_what_is_left() {
     let folder = Folder::with("lock.toml", fixed().replace("nodes = 1", "nodes = 5"));
     let line = "replay 0 --description lock.toml --property two_holders --timeout 1ms";
     folder.expect(line, 3, "TRUNCATED: lock.toml may still have two_holders");
-    folder.expect(line, 3, "any number of clients on 5 nodes");
+    folder.expect(
+        line,
+        3,
+        "any number of clients on 3 nodes, each renews once, in place of 5 nodes",
+    );
 }
 
 #[test]

@@ -63,7 +63,7 @@ fn a_seed_is_shrunk_and_the_written_trace_replays() {
     assert_eq!((&text_with_json, &diagram_with_json), (&text, &diagram));
     // The trace replays to the same violation, and shrinking it again changes nothing.
     let replayed = printed(folder, &["replay", "a.trace"], 1);
-    assert!(replayed.contains("*** renewal_after_own_release"), "{replayed}");
+    assert!(replayed.contains("fails with renewal_after_own_release"), "{replayed}");
     printed(folder, &["shrink", "a.trace", "--save", "c.trace"], 0);
     assert_eq!(fs::read_to_string(folder.join("c.trace")).unwrap(), text);
 }

@@ -36,7 +36,7 @@ fn output_fits_a_terminal_and_loses_no_word() {
         "diagnose --example",
         "check --settings settings.json",
         "sim --seeds 0..2",
-        "replay ticks.trace",
+        "replay ticks.trace --verbose",
         "shrink ticks.trace",
         "check --help",
     ] {
@@ -51,6 +51,18 @@ fn output_fits_a_terminal_and_loses_no_word() {
     }
     let json = "replay ticks.trace --json";
     assert_eq!(in_terminal(&files, 60, json), files.run(json).stdout);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_failing_lock_of_the_readme_takes_at_most_36_rows() {
+    let files = Files::new();
+    assert_eq!(files.run("init --library go-redsync mine.toml").code, 0);
+    for line in ["check mine.toml", "sim mine.toml"] {
+        let shown = in_terminal(&files, 80, line);
+        let rows: usize = shown.lines().map(|row| row.chars().count().div_ceil(80).max(1)).sum();
+        assert!(rows <= 36 && shown.matches('→').count() == 3, "{rows} rows:\n{shown}");
+    }
 }
 
 #[test]

@@ -236,7 +236,7 @@ fn the_committed_report_is_up_to_date_nightly() {
 #[test]
 fn a_replay_shows_the_replies_of_the_servers() {
     let trace = "reports/counterexamples/hazards-detached-touch-pooled-no-orphan.trace";
-    let output = validate(&[trace]);
+    let output = validate(&[trace, "--verbose"]);
     let text = printed(&output);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     assert!(

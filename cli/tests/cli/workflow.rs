@@ -117,8 +117,8 @@ fn a_description_says_what_the_failure_of_a_trace_means() {
     let folder = Folder::with("lock.toml", safe(Library::GoRedsync) + "nodes = 1");
     folder.run("check lock.toml --save .", 0);
     let line = "replay lock-acquired_after_own_release.trace";
-    folder.expect(line, 1, "error: step");
-    folder.expect(&format!("{line} --description lock.toml"), 0, "warning: step");
+    folder.expect(line, 1, "error: An attempt");
+    folder.expect(&format!("{line} --description lock.toml"), 0, "warning: An attempt");
 }
 
 #[test]
@@ -153,9 +153,9 @@ mod on_real_redis {
             let outputs: String = commands.map(|command| folder.run(command, 0)).collect();
             assert!(outputs.contains("reproduced renewal_after_own_release"), "{outputs}");
         }
-        folder.expect("test --replay 4.trace -- true", 2, "`leasehold replay`");
+        folder.expect("test --replay 1.trace -- true", 2, "`leasehold replay 1.trace`");
         folder.write("0.trace", "not a trace");
-        folder.expect("validate .", 2, "The servers confirmed 2 of 3 traces");
+        folder.expect("validate .", 2, "The servers confirmed 1 of 2 traces");
     }
 
     #[test]

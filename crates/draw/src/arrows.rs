@@ -1,6 +1,6 @@
 //! Draws commands, their execution by the nodes, and replies.
 
-use leasehold_protocol::{Answer, Command};
+use leasehold_protocol::Command;
 use svg::node::element::Group;
 
 use crate::bars::stub;
@@ -157,7 +157,7 @@ fn execution_label(message: &Message, execution: Execution) -> Vec<String> {
     if execution.stray {
         command = format!("stray {command}");
     }
-    let answer = answer_text(execution.answer);
+    let answer = execution.result;
     if command.len() + answer.len() > LABEL_COLUMNS {
         vec![format!("{command}:"), answer.to_owned()]
     } else {
@@ -176,19 +176,7 @@ pub(crate) fn lines_at(scene: &Scene, step: usize) -> usize {
 
 /// The label next to the client that receives the reply.
 pub(crate) fn reply_label(message: &Message, execution: Execution) -> String {
-    format!("n{}: {} {}", message.node, message.verb, answer_text(execution.answer))
-}
-
-fn answer_text(answer: Answer) -> &'static str {
-    match answer {
-        Answer::Done => "ok",
-        Answer::Missing => "missing",
-        Answer::Foreign => "foreign",
-        Answer::Refused => "refused",
-        Answer::NotSent => "not sent",
-        Answer::Unknown => "unknown",
-        Answer::Unconfirmed => "not replicated",
-    }
+    format!("n{}: {}", message.node, execution.result)
 }
 
 /// Draws lost and new connections.

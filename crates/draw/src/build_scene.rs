@@ -1,16 +1,12 @@
 //! Replays a trace and collects what the diagram shows.
 
 use leasehold_sim::Replayed;
-use leasehold_world::{
-    Effects, ReplayError, Report, Scope, Step, Transition, Visitor, World, WorldTime, narrate,
-    visit,
-};
+use leasehold_world::{ReplayError, Scope, Step, Transition, Visitor, World, WorldTime, visit};
 
 use crate::annotations::Annotations;
-use crate::header::clock;
 use crate::messages::MessageTracker;
-use crate::scene::{Bar, ConnectionChange, Label, Lane, LaneState, Scene, SceneStep};
-use crate::step_labels::step_labels;
+use crate::scene::{Bar, ConnectionChange, Lane, LaneState, Scene, SceneStep};
+use crate::words::{is_of_renewer, step_labels};
 
 pub(crate) fn build_scene(replayed: &Replayed<'_>) -> Result<Scene, ReplayError> {
     visit(&replayed.trace.scope, &replayed.trace.unit, SceneBuilder(replayed))?
@@ -33,27 +29,25 @@ impl Visitor for SceneBuilder<'_> {
         for transition in world.replay(trace) {
             let transition = transition?;
             let delivered = messages.follow(steps.len(), &transition);
-            let Transition { step, effects, after, number, .. } = transition;
+            let mut labels = step_labels(&trace.scope, &transition);
+            let is_of_renewer = is_of_renewer(&transition);
+            let Transition { step, after, number, .. } = transition;
             let states = lane_states(&after, &trace.scope);
-            let ended = bars.update(steps.len(), &states);
+            bars.update(steps.len(), &states);
             let passed = if let Step::Advance { clients, .. } = &step {
                 Some(clients[0].offset())
             } else {
                 None
             };
-            let mut labels = step_labels(&trace.scope, &step, &effects, &after);
             has_begun |= passed.is_none();
             if !I::IN_TICKS && !has_begun {
                 // A simulated run begins with steps that only set the clocks.
                 labels.clear();
             }
-            if passed.is_some() {
-                labels.extend(ended.into_iter().filter_map(expiry_label));
-            }
             steps.push(SceneStep {
                 clock: after.clients[0].now.offset(),
                 passed,
-                sentence: sentence(&step, &effects),
+                is_of_renewer,
                 labels,
                 delivered,
                 believers: states.iter().filter_map(believer).collect(),
@@ -72,24 +66,6 @@ impl Visitor for SceneBuilder<'_> {
             bars: bars.all,
             annotations: Annotations::new(self.0),
         })
-    }
-}
-
-/// What a step did, with its time in the unit of the diagram instead of that of the trace.
-fn sentence<I: WorldTime, const N: usize, const C: usize>(
-    step: &Step<I, N, C>,
-    effects: &Effects<I>,
-) -> String {
-    let sentence = narrate(step, effects);
-    match &effects.report {
-        Some(Report::Acquired { valid_until } | Report::Extended { valid_until })
-            if !I::IN_TICKS =>
-        {
-            let until = valid_until.offset();
-            sentence
-                .replace(&format!("until {until}"), &format!("until {} ms", clock(until, false)))
-        }
-        Some(_) | None => sentence,
     }
 }
 
@@ -146,16 +122,13 @@ struct Bars {
 }
 
 impl Bars {
-    /// Ends the bars of states that no longer apply, starts bars for new states, and returns the
-    /// ended ones.
-    fn update(&mut self, step: usize, states: &[(Lane, LaneState)]) -> Vec<(Lane, LaneState)> {
+    /// Ends the bars of states that no longer apply, and starts bars for new states.
+    fn update(&mut self, step: usize, states: &[(Lane, LaneState)]) {
         let Bars { all, open } = self;
-        let mut ended = Vec::new();
         open.retain(|&index| {
             let bar = &mut all[index];
             if !states.contains(&(bar.lane, bar.state)) {
                 bar.to = Some(step);
-                ended.push((bar.lane, bar.state));
             }
             bar.to.is_none()
         });
@@ -165,16 +138,5 @@ impl Bars {
                 all.push(Bar { lane, state, from: step, to: None });
             }
         }
-        ended
     }
-}
-
-/// The label of a state that ended because time passed.
-fn expiry_label((lane, state): (Lane, LaneState)) -> Option<Label> {
-    let text = match state {
-        LaneState::Belief { .. } => "validity ends",
-        LaneState::Key { .. } => "expires",
-        LaneState::Paused | LaneState::Down => return None,
-    };
-    Some(Label { lane, text: text.to_owned(), bold: true })
 }

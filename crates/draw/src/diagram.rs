@@ -6,7 +6,7 @@ use svg::node::element::Title;
 
 use crate::layer::Layer;
 use crate::layout::{BAR_HALF_WIDTH, CaptionKind, Frame, LINE_HEIGHT, Layout, STEP_X};
-use crate::scene::{Label, Lane, Scene};
+use crate::scene::{Label, LabelKind, Lane, Scene};
 use crate::shapes::{
     Anchor, BROWN, DARK, FAINT, FONT, GREY, PALE, PURPLE, RED, TEXT_SIZE, WHITE, bold, line,
     outlined, rectangle, rounded, text_at,
@@ -56,7 +56,7 @@ fn labels_at(scene: &Scene, step: usize) -> Vec<Label> {
     let reply = scene.delivered_in(step).filter(|message| message.replied == Some(step));
     let reply = reply.and_then(|message| {
         let text = arrows::reply_label(message, message.execution?);
-        Some(Label { lane: Lane::Client(message.client), text, bold: false })
+        Some(Label { lane: Lane::Client(message.client), text, kind: LabelKind::Action })
     });
     reply.into_iter().chain(scene.steps[step].labels.iter().cloned()).collect()
 }
@@ -101,14 +101,14 @@ fn lane_labels(labels: &[Vec<Label>], scene: &Scene, layout: &Layout) -> Layer {
             };
             let x = layout.x(label.lane) + direction * (BAR_HALF_WIDTH + 8.0);
             let y = layout.y(step) + 3.5 + LINE_HEIGHT * above as f64;
-            let color = match (label.bold, scene.breaks_in(step)) {
+            let color = match (label.is_bold(), scene.breaks_in(step)) {
                 (true, true) => RED,
                 (true, false) | (false, true) => DARK,
                 (false, false) => GREY,
             };
             let anchor = if direction > 0.0 { Anchor::Start } else { Anchor::End };
             let text = text_at(&label.text, (x, y), anchor, TEXT_SIZE, color);
-            let text = if label.bold { bold(text) } else { text };
+            let text = if label.is_bold() { bold(text) } else { text };
             group = group.add(outlined(text, scene.background(step)));
         }
     }

@@ -234,7 +234,7 @@ impl Row {
         let captions = captions(scene, index);
         let reading = clock(step.clock, scene.in_ticks);
         if step.passed.is_none() {
-            let sentence = wrapped(&step.sentence, SENTENCE_COLUMNS);
+            let sentence = wrapped(&crate::events::sentence(scene, index), SENTENCE_COLUMNS);
             let lines = label_lines.max(sentence.len() + captions.len()).max(1);
             let clock = (!scene.in_ticks).then_some(reading);
             let bottom = top + ROW_HEIGHT + LINE_HEIGHT * (lines - 1) as f64;

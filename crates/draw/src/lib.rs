@@ -2,22 +2,25 @@
 //! always gives the same bytes, so committed diagrams can be compared with new ones.
 //!
 //! `build_scene` replays the trace and collects what to show, `layout` computes positions, and
-//! `diagram` draws. `timeline` draws what was observed on servers.
+//! `diagram` draws. `lanes` shows the same scene in a terminal, and both take their `words` from one place.
+//! `timeline` draws what was observed on servers.
 
 mod annotations;
 mod arrows;
 mod bars;
 mod build_scene;
 mod diagram;
+mod events;
 mod header;
+mod lanes;
 mod layer;
 mod layout;
 mod legend;
 mod messages;
 mod scene;
 mod shapes;
-mod step_labels;
 mod timeline;
+mod words;
 
 use leasehold_sim::Replayed;
 use leasehold_world::ReplayError;
@@ -37,6 +40,15 @@ pub use timeline::{Timeline, TimelineBar, TimelineColor, TimelineRow, timeline};
 pub fn space_time(replayed: &Replayed<'_>) -> Result<String, ReplayError> {
     let scene = build_scene::build_scene(replayed)?;
     Ok(diagram::diagram(replayed.trace, &scene, Frame::Complete).0)
+}
+
+/// Shows a trace as lines of at most `width` characters: in lanes if they fit, and otherwise as a list.
+///
+/// # Errors
+/// The trace cannot be replayed.
+pub fn lanes(replayed: &Replayed<'_>, width: usize) -> Result<Vec<String>, ReplayError> {
+    let at_end = replayed.failures.first().filter(|main| main.step == replayed.trace.steps.len());
+    Ok(lanes::lanes(&build_scene::build_scene(replayed)?, at_end.map(|main| main.property), width))
 }
 
 /// A space-time diagram in parts, for a page that lays out the text itself.

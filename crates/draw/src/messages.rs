@@ -3,6 +3,7 @@
 use leasehold_world::{MessageTags, Step, Transition};
 
 use crate::scene::{Execution, Message};
+use crate::words::{request_name, result_text};
 
 /// All messages so far, and which of them are in transit.
 #[derive(Clone, Debug)]
@@ -40,6 +41,8 @@ impl<const N: usize, const C: usize> MessageTracker<N, C> {
                     message.execution = Some(Execution {
                         step: index,
                         answer: executed.answer,
+                        result: result_text(executed, transition),
+                        at_old_primary: executed.at_old_primary,
                         stray: executed.stray,
                         outdated: message.generation != current,
                     });
@@ -67,7 +70,7 @@ impl<const N: usize, const C: usize> MessageTracker<N, C> {
                             client,
                             node,
                             command: message.command(),
-                            verb: effects.sent_verb(message.command()),
+                            verb: request_name(effects, message.command()),
                             generation: message.generation(),
                             sent: index,
                             execution: None,

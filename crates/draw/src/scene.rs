@@ -73,9 +73,9 @@ pub(crate) struct SceneStep {
     pub(crate) clock: i64,
     /// How far that clock advanced, if the step only lets time pass.
     pub(crate) passed: Option<i64>,
-    /// What the step did.
-    pub(crate) sentence: String,
     pub(crate) labels: Vec<Label>,
+    /// Whether a client's renewer acts, and not its main task.
+    pub(crate) is_of_renewer: bool,
     /// The index of the message whose command or reply arrives.
     pub(crate) delivered: Option<usize>,
     /// The clients that believe afterwards that they hold the lock.
@@ -90,8 +90,27 @@ pub(crate) struct SceneStep {
 pub(crate) struct Label {
     pub(crate) lane: Lane,
     pub(crate) text: String,
-    /// Set for faults and for reports to the user.
-    pub(crate) bold: bool,
+    pub(crate) kind: LabelKind,
+}
+
+impl Label {
+    pub(crate) fn new(lane: Lane, kind: LabelKind, text: &str) -> Label {
+        Label { lane, text: text.to_owned(), kind }
+    }
+
+    pub(crate) fn is_bold(&self) -> bool {
+        matches!(self.kind, LabelKind::Fault | LabelKind::Result)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LabelKind {
+    Action,
+    /// An action that is the sending of a request.
+    Request,
+    Fault,
+    /// What a client learns, or what ends with time.
+    Result,
 }
 
 /// A connection that was lost or opened.
@@ -125,6 +144,9 @@ pub(crate) struct Message {
 pub(crate) struct Execution {
     pub(crate) step: usize,
     pub(crate) answer: Answer,
+    /// The answer in words.
+    pub(crate) result: &'static str,
+    pub(crate) at_old_primary: bool,
     /// Whether the connection had already been lost.
     pub(crate) stray: bool,
     /// Whether the client had already started another lease.

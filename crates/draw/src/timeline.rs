@@ -7,6 +7,7 @@ use crate::shapes::{
     Anchor, DARK, FONT, GREY, PALE, RED, TEXT_SIZE, WHITE, bold, colors, line, polygon, rectangle,
     rounded, text_at,
 };
+use crate::words::escaped;
 
 const NAMES_WIDTH: f64 = 180.0;
 const BARS_WIDTH: f64 = 900.0;
@@ -128,17 +129,8 @@ fn draw_row(row: &TimelineRow, top: f64, x: impl Fn(f64) -> f64) -> Group {
     group
 }
 
-/// Also escapes the characters that XML forbids, and those that change the direction of writing.
 fn shortened(text: &str, columns: usize) -> String {
-    let escape = |it: char| {
-        let reorders = matches!(it, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{206f}');
-        if it.is_control() || reorders || matches!(it, '\u{fffe}' | '\u{ffff}') {
-            format!("\\u{:04x}", u32::from(it))
-        } else {
-            it.to_string()
-        }
-    };
-    let text: String = text.chars().map(escape).collect();
+    let text = escaped(text);
     if text.chars().count() <= columns {
         return text;
     }

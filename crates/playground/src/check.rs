@@ -54,6 +54,10 @@ impl Searcher for BreadthFirst<'_> {
         Ok(self.for_traces(name, |control| explore(scope, Some(wanted), control))?.1)
     }
 
+    fn reduced(&self, trace: Trace) -> Trace {
+        leasehold_sim::tidied(trace)
+    }
+
     fn with_real_rival(&self, name: &str, possible: &Trace) -> Option<Trace> {
         self.for_traces(name, |control| with_real_rival(possible, control))
     }

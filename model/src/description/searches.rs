@@ -106,8 +106,10 @@ impl Search {
             !open.without(Search::OF_HOLDER).is_empty() || self.settings.faults.cancels > 0;
         // Where an argument shows that the majority lasts, three nodes test that argument as well as more do.
         let is_argued = |scope| open.without(guaranteed_by_servers(&scope)).is_empty();
-        if Scope::new(self.settings.clone()).is_ok_and(is_argued) {
-            self.settings.nodes = self.settings.nodes.min(NODES_WITH_A_MINORITY);
+        let nodes = self.settings.nodes;
+        if nodes > NODES_WITH_A_MINORITY && Scope::new(self.settings.clone()).is_ok_and(is_argued) {
+            self.settings.nodes = NODES_WITH_A_MINORITY;
+            self = self.noting(&format!("in place of {nodes} nodes"));
         }
         if let [only @ Role { starts: 1, .. }] = &mut self.settings.roles[..]
             && !needs_stop

@@ -17,6 +17,11 @@ const WORK: &str = r#"# If the lease is lost, the work ends "at_expiry" by your 
 work_ends = "never"
 "#;
 
+const WITH_LOCK: &str = r#"[lifecycle]
+# with_lock ends the work when its lease expires. If you keep a guard and do not watch it, write "never".
+work_ends = "at_expiry"
+"#;
+
 const CALLS: &str = r#"
 [calls]
 # connection = "single"          # one connection keeps its commands in order; the default is a "pool"
@@ -90,7 +95,7 @@ fn lifecycle(preset: &Preset) -> String {
         format!("# Without this table, {function} runs the work.\n{}", lines.collect::<String>())
     };
     match (&preset.calls, &preset.built_in) {
-        (None, _) => optional("with_lock", WORK),
+        (None, _) => WITH_LOCK.to_owned(),
         (Some(_), None) => format!("[lifecycle]\n{RENEWER_AND_STOP}{WORK}"),
         (Some(_), Some(built_in)) if built_in.work == Work::Apart => format!("[lifecycle]\n{WORK}"),
         (Some(_), Some(built_in)) => optional(&built_in.name, &format!("{RENEWER_AND_STOP}{WORK}")),

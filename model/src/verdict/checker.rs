@@ -57,10 +57,11 @@ impl<S: Searcher> Checker<'_, S> {
             broken.retain(|property| !verdict.has(*property));
             let traces = self.traces(&name, &scope, &broken)?;
             for property in broken {
-                verdict.add(self.on_all_nodes(&name, self.violation(property, &traces, &scope))?);
+                let violation = self.violation(property, &traces, &scope);
+                verdict.add(self.reduced(self.on_all_nodes(&name, violation)?));
             }
             if is_unbacked && number > 1 && self.needs_second_client(&verdict, &scope) {
-                verdict.add(self.with_second_holder(&name, &scope)?);
+                verdict.add(self.reduced(self.with_second_holder(&name, &scope)?));
             }
             if !truncated {
                 let gaps = unchecked(&unseen, self.expects_renewal.unwrap_or(scope.renews()));
@@ -72,6 +73,10 @@ impl<S: Searcher> Checker<'_, S> {
             self.searcher.report_progress(&verdict);
         }
         Ok(verdict)
+    }
+
+    fn reduced(&self, violation: Violation) -> Violation {
+        Violation { trace: violation.trace.map(|trace| self.searcher.reduced(trace)), ..violation }
     }
 
     /// The wanted properties about which a search of `scope` can tell something new.

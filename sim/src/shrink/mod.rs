@@ -15,6 +15,7 @@ mod search;
 mod sizes;
 mod step_ref;
 mod steps;
+mod tidy;
 mod times;
 
 use leasehold_protocol::Span;
@@ -33,6 +34,7 @@ use sizes::Durations;
 use step_ref::Lookup;
 
 pub use search::{Pass, Progress};
+pub use tidy::tidied;
 
 /// A trace from which nothing can be removed.
 #[derive(Clone, Debug, PartialEq, Eq)]

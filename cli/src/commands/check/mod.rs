@@ -86,7 +86,7 @@ pub(crate) struct CheckArgs {
     #[arg(long, help_heading = OUTPUT)]
     json: bool,
     #[arg(long, default_value = "quick", value_name = "SCOPE", help = scope_help())]
-    #[arg(help_heading = RESEARCH)]
+    #[arg(help_heading = crate::help::LIBRARY)]
     scope: ScopeName,
     /// Search one configuration, given as JSON in FILE, instead of a scope
     #[arg(long, value_name = "FILE", conflicts_with_all = ["scope", "mutants", "sweep",

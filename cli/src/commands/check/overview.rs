@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::files::{Checked, check_built_in};
 use crate::exit::{ExitStatus, Failure};
-use crate::lock::story;
+use crate::lock::lanes;
 use crate::report::Report;
 use crate::search::Limits;
 
@@ -73,11 +73,8 @@ impl Row {
         let mut findings = self.checked.outcome.findings.iter();
         let trace = findings.find(|it| it.property == Property::NoStrayMessage)?.trace.as_ref()?;
         let mut report = Report::new(());
-        report.heading(1, "\"lock already taken\", but nobody took it (go-redsync #158). Client c0 holds a lock on node n0:");
-        let race = story(trace)
-            .into_iter()
-            .skip_while(|line| !line.contains("wakes up") && !line.contains("stops"));
-        report.code(race.collect::<Vec<_>>().join("\n"));
+        report.heading(1, "\"lock already taken\", but nobody took it (go-redsync #158):");
+        report.code(lanes(trace));
         report.text(ISSUE_158.labelled());
         Some(report)
     }

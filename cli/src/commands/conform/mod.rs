@@ -11,7 +11,7 @@ use leasehold_world::{counted, judge};
 use serde::Serialize;
 
 use crate::exit::{ExitStatus, Failure};
-use crate::input::read_history;
+use crate::input::{InputKind, read_history};
 use crate::layout::printable;
 use crate::report::{Level, Report};
 
@@ -79,11 +79,12 @@ fn recordings(path: &Path) -> Result<Vec<PathBuf>, Failure> {
 
 fn check(file: PathBuf) -> Result<Checked, Failure> {
     let text = read_history(&file)?;
+    let invalid = |failure| InputKind::Recording.or_neighbour(&file, failure);
     let upgraded = recording::upgrade(&text)
-        .map_err(|reason| Failure::Input { path: file.clone(), reason })?;
+        .map_err(|reason| invalid(Failure::Input { path: file.clone(), reason }))?;
     let judged = match judge(upgraded.unwrap_or(text).as_bytes()) {
         Ok(judged) => judged,
-        Err(error) => return Err(Failure::Recording { path: file, error }),
+        Err(error) => return Err(invalid(Failure::Recording { path: file.clone(), error })),
     };
     let checked = Checked { file, complete: judged.complete, ..Checked::default() };
     Ok(match judged.outcome {

@@ -11,6 +11,7 @@ use leasehold_history::words::list;
 
 use super::source::{Source, is_stdin, name};
 use crate::exit::{Failure, print_warning};
+use crate::input::InputKind;
 use crate::layout::bar;
 
 /// In a directory, these are no logs, although they may quote records.
@@ -55,8 +56,9 @@ pub(super) fn files(arguments: &[PathBuf], options: Options) -> Result<Reading, 
     let sources: Vec<Source> = sources.collect::<Result<_, _>>()?;
     let inputs: Vec<&dyn Input> = sources.iter().map(|source| source as &dyn Input).collect();
     let Reading { report, counts, names, mut warnings, mut layout } =
-        monitor::read(&inputs, options)
-            .map_err(|ReadError { name, error }| failure(name, error))?;
+        monitor::read(&inputs, options).map_err(|ReadError { name, error }| {
+            InputKind::Log.or_neighbour(name.as_ref(), failure(name.clone(), error))
+        })?;
 
     if !skipped.is_empty() {
         layout.notes.push(format!("not read: {}", list(skipped, 8)));

@@ -259,15 +259,14 @@ impl Reply {
         for (level, text) in self.remarks() {
             report.finding(level, text, "");
         }
-        let sentence = self.sentence_about_file();
-        if self.result() == Status::Passes {
-            report.text(self.basis());
-            return report.finding(Level::Ok, format!("{sentence}."), "");
-        }
+        report.text(self.basis());
         // A run comes with its remedy.
-        let found = self.search().and_then(|answer| answer.found.as_ref());
-        let remedy = found.filter(|_| !self.has_run()).map_or("", |found| &found.remedy);
-        report.finding(self.level(), format!("{sentence}.\n{}", self.basis()), remedy);
+        if let Some(found) =
+            self.search().and_then(|answer| answer.found.as_ref()).filter(|_| !self.has_run())
+        {
+            report.advice(&found.remedy);
+        }
+        report.finding(self.level(), format!("{}.", self.sentence_about_file()), "");
     }
 
     /// The whole report, if there is no run to show.

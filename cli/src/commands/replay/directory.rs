@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::ReplayArgs;
 use super::answer::Reply;
 use super::recheck::{self, Loaded};
+use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure};
 use crate::layout::printable;
 use crate::lock::read_description;
@@ -36,7 +37,11 @@ struct Entry {
     remarks: Vec<(Level, String)>,
 }
 
-pub(super) fn run(args: &ReplayArgs, limits: &Limits) -> Result<ExitStatus, Failure> {
+pub(super) fn run(
+    args: &ReplayArgs,
+    limits: &Limits,
+    tests: &mut Vec<TestCase>,
+) -> Result<ExitStatus, Failure> {
     refuse_options_of_one_run(args)?;
     let lock = args.source.description.as_deref().map(read_description).transpose()?;
     let mut invalid = Vec::new();
@@ -56,9 +61,9 @@ pub(super) fn run(args: &ReplayArgs, limits: &Limits) -> Result<ExitStatus, Fail
     );
     let passing = entries.iter().filter(|entry| entry.passed).count();
     let all = counted(entries.len() + invalid.len(), "trace");
-    report.heading(1, format!("{}: {passing} of {all} passed", printable(&args.source.name)));
     let mut remarks = Vec::new();
-    for Entry { files, sentence: (level, sentence), remarks: own, .. } in &entries {
+    for Entry { files, sentence: (level, sentence), remarks: own, status, .. } in &entries {
+        tests.push(TestCase::of_run("leasehold replay", &files[0], *status, sentence));
         report.finding(*level, format!("{sentence}\n{}", printable(&files[0])), "");
         for remark in own.iter().filter(|(level, _)| *level != Level::Note) {
             if !remarks.contains(&remark) {
@@ -70,6 +75,12 @@ pub(super) fn run(args: &ReplayArgs, limits: &Limits) -> Result<ExitStatus, Fail
     // The first invalid file ends the command, and is printed then.
     errors.iter().skip(1).for_each(|error| report.finding(Level::Error, error, ""));
     report.text("Name one trace for its details. `leasehold check` also looks for failures that are not saved here.");
+    let level = if invalid.is_empty() { status.into() } else { Level::Error };
+    report.finding(
+        level,
+        format!("{}: {passing} of {all} passed", printable(&args.source.name)),
+        "",
+    );
     report.print(args.json)?;
     invalid.into_iter().next().map_or(Ok(status), Err)
 }

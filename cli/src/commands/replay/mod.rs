@@ -16,6 +16,7 @@ use leasehold_sim::Replayed;
 use leasehold_world::Replay;
 use serde_json::Value;
 
+use crate::ci::{TestCase, publishing};
 use crate::duration::parse_duration;
 use crate::exit::{ExitStatus, Failure, print_line, print_verbatim, print_warning};
 use crate::help::OUTPUT;
@@ -33,7 +34,8 @@ use crate::root_causes;
 use crate::search::Limits;
 use crate::seeds::SeedOptions;
 use answer::Reply;
-use recheck::{Loaded, Wanted};
+use recheck::Loaded;
+pub(crate) use recheck::Wanted;
 
 /// What the pass of a seed is worth.
 const ONE_RUN: &str = "One run confirms no fix, because any change of the lock makes it another run. \
@@ -59,7 +61,10 @@ pub(crate) struct ReplayArgs {
     /// Also write the steps to FILE
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     save: Option<PathBuf>,
-    /// Show all steps of a seed, and not only those that lead to its failure
+    /// Also write the result to FILE as JUnit XML
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    junit: Option<PathBuf>,
+    /// Show the exact steps of the whole run
     #[arg(long, short, help_heading = OUTPUT)]
     verbose: bool,
     /// Print JSON instead of text
@@ -73,40 +78,61 @@ pub(crate) struct ReplayArgs {
     property: Option<Wanted>,
     /// The seed is one of `sim --client`
     #[cfg(servers)]
-    #[arg(long, conflicts_with_all = crate::seeds::OPTION_NAMES, help_heading = crate::help::RESEARCH)]
+    #[arg(long, conflicts_with_all = crate::seeds::OPTION_NAMES, help_heading = crate::help::LIBRARY)]
     #[arg(conflicts_with = "description")]
     client: bool,
 }
 
 /// Runs the command.
 pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
+    publishing("leasehold replay", args.junit.as_deref(), args.json, |tests| replay(args, tests))
+}
+
+fn replay(args: &ReplayArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Failure> {
     args.given.warn_if_file(&args.source.name);
     // Only a search needs to outlive Ctrl-C, so that it can say how far it has come.
     let stop = args.source.description.as_ref().map(|_| stop_on_signal()).unwrap_or_default();
     let limits =
         Limits { deadline: args.timeout.map(|timeout| now() + timeout), ..Limits::until(stop) };
     if args.source.seed().is_none() && Path::new(&args.source.name).is_dir() {
-        return directory::run(args, &limits);
+        return directory::run(args, &limits, tests);
     }
     check_files(&[
         ("--save", args.save.as_deref(), Kind::Run),
         ("--svg", args.svg.as_deref(), Kind::Picture),
         ("--html", args.html.as_deref(), Kind::Page),
+        ("--junit", args.junit.as_deref(), Kind::Junit),
     ])?;
     #[cfg(servers)]
     if let Some(plan) = plan::load(&args.source.name, args.client)? {
         args.given.warn_for_plan();
         return plan::replay_plan(&plan, args.save.as_deref(), args.json);
     }
-    match recheck::load(args, &limits)? {
+    let conclusion = match recheck::load(args, &limits)? {
         Loaded::Run(run) => show(args, run, None),
         Loaded::Answered(Some(run), reply) => show(args, run, Some(&reply)),
         Loaded::Answered(None, reply) => without_run(args, &reply),
+    }?;
+    tests.push(
+        conclusion.test_case(&args.source.title().unwrap_or_else(|| args.source.name.clone())),
+    );
+    Ok(conclusion.status)
+}
+
+/// The verdict on one run.
+struct Conclusion {
+    status: ExitStatus,
+    sentence: String,
+}
+
+impl Conclusion {
+    fn test_case(&self, name: &str) -> TestCase {
+        TestCase::of_run("leasehold replay", name, self.status, &self.sentence)
     }
 }
 
 /// Prints and draws a run, with the `reply` to the user's question if there is one.
-fn show(args: &ReplayArgs, mut run: Run, reply: Option<&Reply>) -> Result<ExitStatus, Failure> {
+fn show(args: &ReplayArgs, mut run: Run, reply: Option<&Reply>) -> Result<Conclusion, Failure> {
     let of_whole_seed = run.findings.take();
     let Run { name, trace, lock, .. } = &run;
     let failed = |error| Failure::Replay { path: name.clone(), error };
@@ -115,7 +141,11 @@ fn show(args: &ReplayArgs, mut run: Run, reply: Option<&Reply>) -> Result<ExitSt
         of_whole_seed.unwrap_or_else(|| Findings::of(trace, &replayed.replay, lock.as_ref()));
     let bare_reply = reply.filter(|reply| !reply.has_run());
     let status = bare_reply.map_or(findings.status(), Reply::status);
-    let is_summary = (args.source.seed().is_some() || run.is_new) && !args.verbose;
+    // A run can have another error than the failure that the user has asked about.
+    let deciding_reply = reply.filter(|reply| reply.status() == status);
+    let sentence = deciding_reply.map_or_else(|| findings.verdict(), Reply::sentence_about_file);
+    let conclusion = Conclusion { status, sentence };
+    let is_summary = !args.verbose;
     let is_drawn = args.svg.is_some() || args.html.is_some();
     let is_reduced = is_summary
         && bare_reply.is_none()
@@ -138,7 +168,7 @@ fn show(args: &ReplayArgs, mut run: Run, reply: Option<&Reply>) -> Result<ExitSt
     let Replayed { replay: replayed, explained, .. } = replayed;
     if args.json {
         print_json(json(trace, &replayed, &explained), findings.json(), reply, status);
-        return Ok(status);
+        return Ok(conclusion);
     }
     if !is_summary {
         print(&run, trace, &replayed, &findings);
@@ -147,7 +177,7 @@ fn show(args: &ReplayArgs, mut run: Run, reply: Option<&Reply>) -> Result<ExitSt
         }
     }
     if let Some(reply) = bare_reply {
-        return reply.report(args.verbose).print(false).map(|()| status);
+        return reply.report(args.verbose).print(false).map(|()| conclusion);
     }
     let report = if is_summary {
         summary::report(&run, &findings, reduced.as_ref(), &explained)
@@ -159,16 +189,18 @@ fn show(args: &ReplayArgs, mut run: Run, reply: Option<&Reply>) -> Result<ExitSt
         args.source.print_reminder();
     }
     findings.hint(&explained).into_iter().for_each(print_line);
-    if is_summary && reply.is_none() && reduced.is_none() && status == ExitStatus::Success {
-        let mut verdict = Report::new(());
-        verdict.finding(Level::Ok, "no failure in this run", "");
-        verdict.print(false)?;
+    let mut verdict = Report::new(());
+    if let Some(reply) = reply {
+        reply.add_to(&mut verdict, args.verbose);
     }
-    Ok(status)
+    if deciding_reply.is_none() {
+        verdict.finding(status.into(), &conclusion.sentence, "");
+    }
+    verdict.print(false).map(|()| conclusion)
 }
 
 /// Gives an answer for which there is no run of the lock to show.
-fn without_run(args: &ReplayArgs, reply: &Reply) -> Result<ExitStatus, Failure> {
+fn without_run(args: &ReplayArgs, reply: &Reply) -> Result<Conclusion, Failure> {
     for (option, path) in [("--save", &args.save), ("--svg", &args.svg)] {
         if path.is_some() {
             print_warning(&format!("{option} is ignored: the search has found no run to show"));
@@ -184,7 +216,7 @@ fn without_run(args: &ReplayArgs, reply: &Reply) -> Result<ExitStatus, Failure> 
     } else {
         reply.report(args.verbose).print(false)?;
     }
-    Ok(reply.status())
+    Ok(Conclusion { status: reply.status(), sentence: reply.sentence_about_file() })
 }
 
 fn print_json(mut run: Value, findings: Value, reply: Option<&Reply>, status: ExitStatus) {
@@ -206,11 +238,8 @@ fn with_next_steps(
         report.finding(Level::Warning, text, "Run `check` or `sim` to test the lock.");
     }
     let nodes = run.lock.as_ref().map_or(0, |lock| lock.scope.config.nodes());
-    if let Some(text) = fewer_servers(&run.trace, nodes) {
+    if let Some(text) = fewer_servers(&run.trace, nodes).filter(|_| args.verbose) {
         report.text(text);
-    }
-    if let Some(reply) = reply {
-        reply.add_to(&mut report, args.verbose);
     }
     match findings.shown().next().filter(|_| findings.status() != ExitStatus::Success) {
         Some(_) if run.is_new => match &args.save {

@@ -21,14 +21,14 @@ use crate::seeds::parse_property;
 
 /// The value of --property.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wanted {
-    failure: LockFailure,
+pub(crate) struct Wanted {
+    pub(crate) failure: LockFailure,
     /// What the failure violates. `None` for the cause of a lost lease, which may violate nothing.
-    property: Option<Property>,
+    pub(crate) property: Option<Property>,
 }
 
 impl Wanted {
-    pub(super) fn parse(name: &str) -> Result<Wanted, String> {
+    pub(crate) fn parse(name: &str) -> Result<Wanted, String> {
         let (failure, property) = match (parse_property(name), LockFailure::named(name)) {
             (Ok(property), named) => {
                 let precise = named.filter(|it| property.failures().contains(it));

@@ -67,7 +67,7 @@ pub(crate) struct SimArgs {
     /// Simulate Leasehold's complete library, with simulated servers, instead of a model of it
     #[cfg(servers)]
     #[arg(long, conflicts_with_all = OPTION_NAMES, conflicts_with = "file")]
-    #[arg(help_heading = crate::help::RESEARCH)]
+    #[arg(help_heading = crate::help::LIBRARY)]
     client: bool,
     #[command(subcommand)]
     pub(crate) merge: Option<Merge>,

@@ -8,7 +8,7 @@ use leasehold_adversary::{Hazard, PlanFile, Results, Scope};
 use super::args::Settings;
 use super::selection::Test;
 use crate::exit::{Failure, print_warning};
-use crate::input::read_text;
+use crate::input::{InputKind, read_text};
 use crate::output::write;
 use crate::secrets::program::masked_regex;
 
@@ -83,12 +83,9 @@ fn read_file(path: PathBuf) -> Result<SavedPlan, Failure> {
     let text = read_text(&path)?;
     match text.parse() {
         Ok(file) => Ok(SavedPlan { path, file }),
-        Err(_) if text.parse::<leasehold_world::Trace>().is_ok() => {
-            let reason = "this is a trace of `check` or `sim`, not a plan of `test`; show it with \
-                          `leasehold replay`, or repeat it on real Redis with `leasehold validate`";
-            Err(Failure::Input { path, reason: reason.to_owned() })
+        Err(reason) => {
+            Err(InputKind::Plan.or_neighbour(&path, Failure::Input { path: path.clone(), reason }))
         }
-        Err(reason) => Err(Failure::Input { path, reason }),
     }
 }
 

@@ -12,7 +12,7 @@ use super::args::{Settings, TestArgs};
 use super::selection::Test;
 use super::variables::{RESERVED, expand};
 use crate::exit::Failure;
-use crate::input::read_text;
+use crate::input::{InputKind, read_text};
 use crate::secrets;
 
 const FILE_NAME: &str = "leasehold.toml";
@@ -49,7 +49,9 @@ impl Project {
         let project =
             parse(&text, path.parent().unwrap_or(Path::new(""))).map_err(|(at, reason)| {
                 let line = text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1;
-                Failure::Input { path: path.clone(), reason: format!("line {line}: {reason}") }
+                let reason = format!("line {line}: {reason}");
+                InputKind::Project
+                    .or_neighbour(&path, Failure::Input { path: path.clone(), reason })
             })?;
         for test in &project.tests {
             let variables =

@@ -15,14 +15,19 @@ use leasehold_rig::replay::{Replayer, ServerReplay, breaks_a_script};
 use leasehold_world::{Named, Property, Trace, counted, failure_of};
 use serde::Serialize;
 
+use super::replay::Wanted;
+use crate::ci::{TestCase, publishing};
 use crate::duration::positive_duration;
-use crate::exit::{ExitStatus, Failure, print_line};
+use crate::exit::{ExitStatus, Failure, print_line, print_warning};
 use crate::help::RESEARCH;
+use crate::lock::lanes;
 use crate::output::{check_folder, write};
 use crate::playback::timeline::{settings, time, time_unit};
 use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 use crate::servers::connection::ConnectionArgs;
+
+const COMMAND: &str = "leasehold validate";
 
 /// The options for servers that the command starts itself.
 const NOT_WITH_NODES: [&str; 7] =
@@ -35,11 +40,17 @@ const NOT_WITH_NODES: [&str; 7] =
 #[command(mut_arg("connect_timeout", |arg| arg.help(
     "With --node: how long to wait for connections [default: three times --timeout]")))]
 pub(crate) struct ValidateArgs {
-    /// Runs that `check` or `sim` has saved, as files or directories [default: the built-in ones;
+    /// Runs that `check` or `sim` has saved, as files or directories, or seeds of `sim` [default: the built-in ones;
     /// without --node, all those of a checkout if run in one, and runs that break an assumption of
     /// the lock]
     #[arg(value_name = "TRACE")]
     traces: Vec<PathBuf>,
+    /// For a seed: the file that `sim` has read
+    #[arg(long, value_name = "FILE", requires = "traces")]
+    description: Option<PathBuf>,
+    /// For a seed: the failure to repeat, such as two_holders [default: its first error]
+    #[arg(long, value_parser = Wanted::parse, requires = "description")]
+    property: Option<Wanted>,
     /// Test these running servers of a lock, instead of starting servers. Several URLs may follow
     #[arg(long = "node", value_name = "URL")]
     #[arg(conflicts_with_all = NOT_WITH_NODES)]
@@ -58,6 +69,12 @@ pub(crate) struct ValidateArgs {
     /// valkey, if it is installed]
     #[arg(long, value_name = "PROGRAM", value_parser = parse_program)]
     server: Option<Program>,
+    /// Also write the results to FILE as JUnit XML
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
+    /// Show the exact steps, with each reply and key
+    #[arg(long, short)]
+    verbose: bool,
     /// Print JSON instead of text
     #[arg(long)]
     json: bool,
@@ -96,6 +113,15 @@ fn parse_program(name: &str) -> Result<Program, &'static str> {
 
 /// Runs the command.
 pub(crate) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
+    publishing(COMMAND, args.junit.as_deref(), args.json, |tests| validate(args, tests))
+}
+
+fn validate(args: &ValidateArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Failure> {
+    if args.description.is_some() && args.traces.iter().all(|it| files::seed(args, it).is_none()) {
+        print_warning(
+            "--description is ignored: it is for seeds, and a trace has its own settings; `leasehold replay` confirms a fix",
+        );
+    }
     if args.nodes.is_empty() && args.connection.is_given() {
         return Err(Failure::Argument(
             "TLS files, --map-address, --node-timeout and --connect-timeout apply only to running \
@@ -117,7 +143,7 @@ pub(crate) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
         ));
     }
     let stop = stop_on_signal();
-    if args.traces.is_empty() { run_suite(args, &stop) } else { replay(args, &stop) }
+    if args.traces.is_empty() { run_suite(args, &stop) } else { replay(args, &stop, tests) }
 }
 
 /// Replays all known traces, and runs the schedules that violate an assumption.
@@ -129,7 +155,20 @@ fn run_suite(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failu
     suite::report(&validation, false).print(args.json)?;
     let name = if validation.truncated { "validation.truncated.md" } else { "validation.md" };
     write_report(args, name, &suite::report(&validation, true))?;
-    Ok(ExitStatus::of(validation.is_as_expected(), validation.truncated))
+    let status = ExitStatus::of(validation.is_as_expected(), validation.truncated);
+    if !args.json {
+        let mut verdict = Report::new(());
+        let text = match status {
+            ExitStatus::Success => "the servers behaved as expected in every run",
+            ExitStatus::Truncated => "not every run was repeated",
+            ExitStatus::Failed | ExitStatus::Unsuitable => {
+                "the servers did not behave as expected; see above"
+            }
+        };
+        verdict.finding(status.into(), text, "");
+        verdict.print(false)?;
+    }
+    Ok(status)
 }
 
 /// Writes a report if --write is given.
@@ -158,13 +197,40 @@ struct Replayed {
     trace: Trace,
 }
 
+impl Replayed {
+    fn title(&self, args: &ValidateArgs) -> String {
+        match files::seed(args, &self.file).zip(args.description.as_ref()) {
+            Some((seed, lock)) => format!("seed {seed} of {}", lock.display()),
+            None => self.file.display().to_string(),
+        }
+    }
+
+    fn status(&self) -> ExitStatus {
+        ExitStatus::of(self.confirmed, false)
+    }
+
+    fn verdict(&self) -> String {
+        match &self.replay.difference {
+            Some(difference) => difference.to_string(),
+            None if self.confirmed => {
+                format!("the servers behaved as in the trace{}", reproduces(&self.trace))
+            }
+            None => "the trace does not violate the property that it names".to_owned(),
+        }
+    }
+}
+
 /// Replays the given traces. An invalid one does not stop the others, but decides the exit code.
-fn replay(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure> {
+fn replay(
+    args: &ValidateArgs,
+    stop: &AtomicBool,
+    tests: &mut Vec<TestCase>,
+) -> Result<ExitStatus, Failure> {
     let files = files::list_all(&args.traces)?;
     let mut replayer = None;
     let (mut replayed, mut invalid) = (Vec::new(), Vec::new());
     for file in &files {
-        let result = replay_file(file, args.server.unwrap_or(Program::Redis), &mut replayer);
+        let result = replay_file(args, file, &mut replayer);
         // On a terminal, Ctrl-C also ends the servers, so this result may be an error.
         if stop.load(Ordering::Relaxed) {
             break;
@@ -181,6 +247,12 @@ fn replay(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure>
     let confirmed = replayed.iter().all(|replayed| replayed.confirmed);
     let mut report = Report::new(&replayed);
     for replayed in &replayed {
+        tests.push(TestCase::of_run(
+            COMMAND,
+            &replayed.title(args),
+            replayed.status(),
+            &replayed.verdict(),
+        ));
         // A directory may have hundreds of traces.
         if replayed.confirmed && !args.traces.contains(&replayed.file) {
             report.finding(
@@ -189,7 +261,7 @@ fn replay(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure>
                 "",
             );
         } else {
-            add_replay(&mut report, replayed);
+            add_replay(&mut report, replayed, args);
         }
     }
     for failure in &invalid {
@@ -209,14 +281,14 @@ fn replay(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure>
 
 /// Starts the servers when the first trace needs them.
 fn replay_file(
+    args: &ValidateArgs,
     file: &Path,
-    program: Program,
     replayer: &mut Option<Replayer>,
 ) -> Result<Replayed, Failure> {
-    let trace = crate::trace_file::read(file)?;
+    let trace = files::load(args, file)?;
     let replayer = match replayer {
         Some(replayer) => replayer,
-        None => replayer.insert(Replayer::start(program)?),
+        None => replayer.insert(Replayer::start(args.server.unwrap_or(Program::Redis))?),
     };
     let replay =
         replayer.replay(&trace).map_err(|error| crate::servers::replay_failure(file, error))?;
@@ -234,10 +306,28 @@ fn reproduces(trace: &Trace) -> String {
     main_failure(trace).map_or(String::new(), |it| format!(": reproduced {}", it.failure.id()))
 }
 
-fn add_replay<T: Serialize>(report: &mut Report<T>, replayed: &Replayed) {
-    let Replayed { file, replay, trace, .. } = replayed;
-    report.heading(1, Path::display(file).to_string());
+fn add_replay<T: Serialize>(report: &mut Report<T>, replayed: &Replayed, args: &ValidateArgs) {
+    let Replayed { replay, trace, .. } = replayed;
+    report.heading(1, replayed.title(args));
     report.text(format!("{}; on {}", settings(trace), replay.server));
+    // The lanes have the model's replies, so they are true only if the servers gave the same.
+    if args.verbose || !replayed.confirmed {
+        add_steps(report, replay, trace);
+    } else {
+        report.code(lanes(trace));
+        main_failure(trace).into_iter().for_each(|named| report.text(named.labelled()));
+    }
+    if replay.difference.is_some() && breaks_a_script(&trace.scope) {
+        report.finding(
+            Level::Note,
+            "the trace assumes a defect in a script, and the servers run the correct one",
+            "",
+        );
+    }
+    report.finding(replayed.status().into(), replayed.verdict(), "");
+}
+
+fn add_steps<T: Serialize>(report: &mut Report<T>, replay: &ServerReplay, trace: &Trace) {
     let header = ["step", time_unit(trace), "what happens", "reply", "stored"];
     let notes = leasehold_sim::notes(trace).unwrap_or_default();
     let rows = replay.steps.iter().enumerate().map(|(index, step)| {
@@ -255,24 +345,5 @@ fn add_replay<T: Serialize>(report: &mut Report<T>, replayed: &Replayed) {
         let named = Property::named(property).map(|property| failure_of(property, trace));
         let text = named.map_or((*property).to_owned(), Named::labelled);
         report.finding(Level::Note, format!("step {step}: {text}"), "");
-    }
-    match &replay.difference {
-        Some(difference) if breaks_a_script(&trace.scope) => {
-            let why = "the trace assumes a defect in a script, and the servers run the correct one";
-            report.finding(Level::Error, difference.to_string(), why);
-        }
-        Some(difference) => report.finding(Level::Error, difference.to_string(), ""),
-        None if replayed.confirmed => {
-            report.finding(
-                Level::Ok,
-                format!("the servers behaved as in the trace{}", reproduces(trace)),
-                "",
-            );
-        }
-        None => report.finding(
-            Level::Error,
-            "the trace does not violate the property that it names",
-            "",
-        ),
     }
 }

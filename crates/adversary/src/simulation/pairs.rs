@@ -13,6 +13,11 @@ use super::job::{Job, Mistake};
 use super::seeds::needs_majority;
 use crate::campaign::parallel::in_parallel;
 
+/// In a job with both mistakes, the first does not exist: it replaces the same command as the second, or needs the
+/// clean-up that the second leaves out.
+const EXCLUSIVE: [[Mistake; 2]; 2] =
+    [[Mistake::OnlyEvalsha, Mistake::Recreates], [Mistake::ReusesToken, Mistake::Spins]];
+
 #[derive(Debug)]
 struct Signs {
     /// The fields that were observed with another value.
@@ -94,7 +99,9 @@ fn remedies(mistakes: &[Mistake], servers: usize) -> Vec<Left> {
     let results = in_parallel(&pairs, 2, |[one, other]| {
         let both = signs(&[one.0, other.0], servers, &usual)?;
         Some([(one, other), (other, one)].map(|(kept, remedied)| {
-            let left = left_of(&kept.1, &remedied.1, &both);
+            let is_absent = EXCLUSIVE.contains(&[kept.0, remedied.0]);
+            let left =
+                if is_absent { Left::NothingToShow } else { left_of(&kept.1, &remedied.1, &both) };
             println!("{left:?}: {:?} after the remedy of {:?}", kept.0, remedied.0);
             left
         }))

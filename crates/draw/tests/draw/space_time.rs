@@ -193,8 +193,12 @@ fn messages_are_tracked_when_their_index_changes() {
     let svg = draw(&killed).unwrap();
     let document = Document::parse(&svg).unwrap();
     let texts = texts(&document);
-    for text in ["KILL: ok", "SET n0: dropped", "SET n2: not executed yet", "n0: connection fails"]
-    {
+    for text in [
+        "old connection closed",
+        "lock n0: dropped",
+        "lock n2: not executed yet",
+        "connection to n0 fails",
+    ] {
         assert!(texts.iter().any(|word| word == text), "{text}: {texts:?}");
     }
     // A crash drops all messages to and from the server.
@@ -204,7 +208,7 @@ fn messages_are_tracked_when_their_index_changes() {
     let svg = draw(&dead).unwrap();
     let document = Document::parse(&svg).unwrap();
     let texts = self::texts(&document);
-    for text in ["crashes, loses data", "down", "SET: ok"] {
+    for text in ["crashes, loses data", "down", "lock: key set"] {
         assert!(texts.iter().any(|word| word == text), "{text}: {texts:?}");
     }
     assert_eq!((count(&document, "key"), count(&document, "away")), (2, 1));

@@ -1,6 +1,6 @@
-// Runs bug.go or fix.go many times, and prints their log and a summary in JSON:
+// Runs bug.go, fix.go or safe.go many times, and prints their log and a summary in JSON:
 //
-//	tutorial [-renew-every TIME] [-work TIME] bug|fix LEASES [URL...]
+//	tutorial [-renew-every TIME] [-work TIME] bug|fix|safe LEASES [URL...]
 //
 // Without URLs, it uses those in REDIS_URLS, which `leasehold fake` and `leasehold test` set.
 // Every lease has its own key and a long TTL, so no lock is ever taken by another or expires.
@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	usage   = "usage: tutorial [-renew-every TIME] [-work TIME] bug|fix LEASES [URL...]"
+	usage   = "usage: tutorial [-renew-every TIME] [-work TIME] bug|fix|safe LEASES [URL...]"
 	ttl     = 10 * time.Minute
 	workers = 8
 )
@@ -38,13 +38,21 @@ var (
 
 type lifecycle func(*redsync.Mutex, time.Duration, func()) error
 
+func safeInOneStep(mutex *redsync.Mutex, renewEvery time.Duration, step func()) error {
+	return withLockSafe(mutex, renewEvery, func(held func() bool) {
+		if held() {
+			step()
+		}
+	})
+}
+
 func main() {
 	log.SetFlags(0)
 	flag.Parse()
 	if flag.NArg() < 2 {
 		log.Fatal(usage)
 	}
-	withLock := map[string]lifecycle{"bug": withLockBug, "fix": withLockFix}[flag.Arg(0)]
+	withLock := map[string]lifecycle{"bug": withLockBug, "fix": withLockFix, "safe": safeInOneStep}[flag.Arg(0)]
 	leases, err := strconv.Atoi(flag.Arg(1))
 	urls := flag.Args()[2:]
 	if len(urls) == 0 {

@@ -74,7 +74,7 @@ fn options(args: &ValidateArgs) -> Result<Options, Failure> {
     for (number, url) in (1..).zip(urls) {
         nodes.extend(parse(number, url)?);
     }
-    let traces = if paths.is_empty() { built_in_traces()? } else { files::read_all(&paths)? };
+    let traces = if paths.is_empty() { built_in_traces()? } else { files::load_all(args, &paths)? };
     let builder = connection
         .builder(&nodes)
         .map_err(Failure::Argument)?

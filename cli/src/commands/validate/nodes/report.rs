@@ -98,12 +98,6 @@ pub(super) fn report(
             named.labelled()
         ));
     }
-    report.text(verdict.sentence());
-    if verdict == Verdict::Passed && !failures.is_empty() {
-        report.text(
-            "So these servers allow what is reproduced above: it is the lock that needs a fix.",
-        );
-    }
     for (number, server) in (1..).zip(&validation.servers) {
         let version = server.version.as_deref().unwrap_or("unknown version");
         report.text(format!("{number}  {}, database {}, {version}", server.name, server.database));
@@ -116,6 +110,11 @@ pub(super) fn report(
     report.text(
         "--json lists every check. `leasehold doctor --node URL` checks the servers' settings.",
     );
+    if verdict == Verdict::Passed && !failures.is_empty() {
+        report
+            .text("These servers allow what is reproduced above: it is the lock that needs a fix.");
+    }
+    report.text(verdict.sentence());
     report
 }
 
