@@ -128,6 +128,11 @@ pub struct Guide;
 #[doc = include_str!("../docs/seeds.md")]
 pub struct SeededTests;
 
+/// The example of the README, compiled.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+pub struct Readme;
+
 /// The example of the page on fencing tokens, compiled.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/fencing.md")]

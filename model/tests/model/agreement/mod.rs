@@ -121,8 +121,7 @@ fn assert_margins(seeds: Range<u64>) {
     let has_majority =
         |violated: &&BTreeSet<Property>| !violated.contains(&Property::ValidityBacked);
     let safe = agreed_violations(within).iter().filter(has_majority).count();
-    println!("{safe} of {} keep their majority within the margin", beyond.len());
-    assert!(2 * safe > beyond.len());
+    assert!(2 * safe > beyond.len(), "only {safe} keep their majority within the margin");
     for text in beyond {
         let wanted = BTreeSet::from([Property::ValidityBacked]);
         assert_eq!(missed_by_check(&text.parse().unwrap(), wanted), [], "{text}");
