@@ -2,7 +2,9 @@
 //! bytes on every connection.
 
 mod data;
+mod lua;
 mod scenarios;
+mod streams;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -112,6 +114,9 @@ const COMMANDS: &[&str] = &[
     "xadd K maxlen ~ N * F V",
     "xadd K nomkstream * F V",
     "xlen K",
+    "xrange K I I",
+    "xdel K I",
+    "xtrim K minid I",
     "xrevrange K + -",
     "xrevrange K I I count N",
     "multi",

@@ -132,6 +132,8 @@ impl User {
                 denied.map_or(Ok(()), |name| Err(Denied::Channel(name)))
             }
             Access::Key
+            | Access::SecondKey
+            | Access::Streams
             | Access::TwoKeys
             | Access::KeyAndCountedKeys
             | Access::Keys

@@ -2,16 +2,17 @@
 
 use std::fmt;
 
-use super::arguments::at_least;
+use super::arguments::{at_least, is};
 use super::call::{Call, Outcome};
 use super::connection::Connection;
 use super::errors;
 use super::reply::{Reply, Shape, Text};
 use super::sorted_sets::{self, combinations, ranges};
+use super::streams::{self, groups, pending, reads};
 use super::version::{Since, Version};
 use super::{
-    Server, clients, expiry, hashes, info, keys, lists, pops, pubsub, scripts, sets, streams,
-    strings, tracking, transactions,
+    Server, clients, expiry, hashes, info, keys, lists, pops, pubsub, scripts, sets, strings,
+    tracking, transactions,
 };
 
 pub(super) struct Command {
@@ -48,6 +49,10 @@ pub(super) enum Access {
     Nothing,
     /// The first argument is a key.
     Key,
+    /// A key follows the subcommand.
+    SecondKey,
+    /// The option `STREAMS`, the keys, and an id for each.
+    Streams,
     /// The first two arguments are keys.
     TwoKeys,
     /// All arguments are keys.
@@ -79,6 +84,12 @@ impl Access {
         let (first, step, count) = match self {
             Access::Nothing | Access::Channel | Access::Channels | Access::Patterns => (1, 1, 0),
             Access::Key => (1, 1, 1),
+            Access::SecondKey => (2, 1, 1),
+            Access::Streams => {
+                let first =
+                    reads::find_option(arguments, "STREAMS").map_or(arguments.len(), |at| at + 1);
+                (first, 1, (arguments.len() - first) / 2)
+            }
             Access::TwoKeys => (1, 1, 2),
             Access::Keys => (1, 1, usize::MAX),
             Access::KeysAndTimeout => (1, 1, arguments.len().saturating_sub(2)),
@@ -177,7 +188,7 @@ impl Command {
     }
 
     fn has_subcommands(&self) -> bool {
-        matches!(self.name, "acl" | "client" | "command" | "config" | "script")
+        matches!(self.name, "acl" | "client" | "command" | "config" | "script" | "xgroup" | "xinfo")
     }
 
     fn accepts(&self, arguments: usize) -> bool {
@@ -424,9 +435,33 @@ pub(super) static COMMANDS: &[Command] = &[
     command("unwatch", 1, MULTI & !UNQUEUED, Nothing, Answer(transactions::unwatch)),
     command("wait", 3, CONNECTION | BLOCKING | NO_SCRIPT, Nothing, Answer(info::wait)),
     command("watch", -2, MULTI, Keys, Answer(transactions::watch)),
-    command("xadd", -5, WRITE | DENY_OOM | FAST | STREAM, Key, Answer(streams::xadd)),
-    command("xlen", 2, READ | FAST | STREAM, Key, Answer(streams::xlen)),
-    command("xrevrange", -4, READ | STREAM, Key, Answer(streams::xrevrange)).shaped(Shape::Array),
+    command("xack", -4, WRITE | FAST | STREAM, Key, Data(pending::xack)),
+    command("xadd", -5, WRITE | DENY_OOM | FAST | STREAM, Key, Data(streams::xadd)),
+    command("xautoclaim", -6, WRITE | FAST | STREAM, Key, Data(pending::xautoclaim)),
+    command("xclaim", -6, WRITE | FAST | STREAM, Key, Data(pending::xclaim)),
+    command("xdel", -3, WRITE | FAST | STREAM, Key, Data(streams::xdel)),
+    command("xgroup", -2, 0, Nothing, Run::Subcommands),
+    command("xgroup|create", -5, WRITE | DENY_OOM | STREAM, SecondKey, Data(groups::create)),
+    command(
+        "xgroup|createconsumer",
+        5,
+        WRITE | DENY_OOM | STREAM,
+        SecondKey,
+        Data(groups::add_consumer),
+    ),
+    command("xgroup|delconsumer", 5, WRITE | STREAM, SecondKey, Data(groups::remove_consumer)),
+    command("xgroup|destroy", 4, WRITE | STREAM, SecondKey, Data(groups::destroy)),
+    command("xgroup|setid", -5, WRITE | STREAM, SecondKey, Data(groups::set_id)),
+    command("xinfo", -2, 0, Nothing, Run::Subcommands),
+    command("xinfo|consumers", 4, READ | STREAM, SecondKey, Data(streams::info::consumers)),
+    command("xinfo|groups", 3, READ | STREAM, SecondKey, Data(streams::info::groups)),
+    command("xlen", 2, READ | FAST | STREAM, Key, Data(streams::xlen)),
+    command("xpending", -3, READ | STREAM, Key, Data(pending::xpending)),
+    command("xrange", -4, READ | STREAM, Key, Data(streams::xrange)),
+    command("xread", -4, READ | BLOCKING | STREAM, Streams, Data(reads::read)),
+    command("xreadgroup", -7, WRITE | BLOCKING | STREAM, Streams, Data(reads::read)),
+    command("xrevrange", -4, READ | STREAM, Key, Data(streams::xrange)),
+    command("xtrim", -4, WRITE | STREAM, Key, Data(streams::xtrim)),
     command("zadd", -4, WRITE | DENY_OOM | FAST | ZSET, Key, Data(sorted_sets::zadd)),
     command("zcard", 2, READ | FAST | ZSET, Key, Data(sorted_sets::zcard)),
     command("zcount", 4, READ | FAST | ZSET, Key, Data(ranges::zcount)),
@@ -483,31 +518,34 @@ const COUNTED: Access = CountedKeys { count_at: 1, step: 1 };
 /// The number of keys follows a script or a timeout.
 const COUNTED_SECOND: Access = CountedKeys { count_at: 2, step: 1 };
 
-/// A name of up to 16 bytes as a number, since numbers are compared faster. Their order is that of
-/// the names.
+/// The first 16 bytes of a name as a number, since numbers are compared faster. Their order is that
+/// of the names.
 const fn pack(name: &[u8]) -> u128 {
     if name.is_empty() {
         return 0;
     }
     let mut packed = 0;
     let mut at = 0;
-    while at < name.len() {
+    while at < name.len() && at < 16 {
         packed = packed << 8 | name[at].to_ascii_lowercase() as u128;
         at += 1;
     }
-    packed << (8 * (16 - name.len()))
+    packed << (8 * (16 - at))
 }
 
 /// The command with this name, or the subcommand with this name and first argument.
 fn search(name: &[u8], subcommand: Option<&[u8]>) -> Option<usize> {
     let packed = match subcommand {
         None if name.len() <= 16 => pack(name),
-        Some(subcommand) if name.len() + subcommand.len() < 15 => {
+        Some(subcommand) if name.len() < 15 => {
             pack(name) | pack(b"|") >> (8 * name.len()) | pack(subcommand) >> (8 * (name.len() + 1))
         }
         None | Some(_) => return None,
     };
-    COMMANDS.binary_search_by_key(&packed, |command| command.packed_name).ok()
+    let index = COMMANDS.binary_search_by_key(&packed, |command| command.packed_name).ok()?;
+    // The number lacks the end of a long subcommand.
+    let rest = COMMANDS[index].name.get(name.len() + 1..).unwrap_or_default();
+    is(subcommand.unwrap_or_default(), rest).then_some(index)
 }
 
 /// Why there is no command for a request.
@@ -554,7 +592,7 @@ mod tests {
 
     #[test]
     fn the_table_is_sorted() {
-        assert!(COMMANDS.is_sorted_by(|a, b| a.name < b.name));
+        assert!(COMMANDS.is_sorted_by(|a, b| a.packed_name < b.packed_name));
     }
 
     #[test]
@@ -568,6 +606,7 @@ mod tests {
         assert_eq!(find(&["GET"]), Err(NotFound::Arity { of: "get" }));
         assert_eq!(find(&["CLIENT"]), Err(NotFound::Arity { of: "client" }));
         assert_eq!(find(&["CLIENT", "X"]), Err(NotFound::Subcommand { of: "client" }));
+        assert_eq!(find(&["XGROUP", "CREATECONS"]), Err(NotFound::Subcommand { of: "xgroup" }));
         assert_eq!(find(&["DELEX", "k"]), Err(NotFound::Command));
         for name in ["", "0123456789abcdef", "0123456789abcdefg"] {
             assert_eq!(find(&[name]), Err(NotFound::Command));

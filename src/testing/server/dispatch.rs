@@ -5,8 +5,9 @@ use super::call::Call;
 use super::changes::Caller;
 use super::command_table::{Command, NotFound, Run, find, flag};
 use super::connection::Connection;
-use super::errors::{self, in_script};
+use super::errors::{self, in_script, in_stream};
 use super::reply::{Protocol, Reply, Shape, Text};
+use super::streams::reads::find_option;
 use super::version::{Product, Since};
 use super::{Server, State, request, transactions};
 
@@ -90,6 +91,8 @@ impl Server {
         if command.name == "wait" {
             connection.wait = self.blocking_wait(connection, arguments);
             connection.wait.is_some()
+        } else if command.is(flag::STREAM) {
+            self.block_in_read(connection, arguments)
         } else {
             self.block_in_pop(connection, arguments)
         }
@@ -257,8 +260,8 @@ impl Server {
             NotFound::Subcommand { .. } => in_script::unknown_command(product, &arguments[..2]),
         });
         let command = found.inspect_err(|error| self.note_error(arguments, error))?;
-        let refuses_blocking =
-            !self.version.has(Since::REDIS_7_2) && !matches!(command.name, "blmpop" | "bzmpop");
+        let refuses_blocking = !self.version.has(Since::REDIS_7_2)
+            && !matches!(command.name, "blmpop" | "bzmpop" | "xread" | "xreadgroup");
         if command.is(flag::NO_SCRIPT) || (command.is(flag::BLOCKING) && refuses_blocking) {
             return Err(in_script::not_allowed(self.version));
         }
@@ -270,6 +273,12 @@ impl Server {
         let write_refusal = self.write_refusal(flags).filter(|_| !may_use_memory);
         if let Some(error) = write_refusal.or_else(|| self.refusal(flags)) {
             return Err(error);
+        }
+        if matches!(command.name, "xread" | "xreadgroup")
+            && !self.version.has(Since::REDIS_7_2)
+            && find_option(arguments, "BLOCK").is_some()
+        {
+            return Err(in_stream::blocks_in_script(arguments[0]));
         }
         *has_written |= command.is(flag::WRITE);
         self.count_call(command);

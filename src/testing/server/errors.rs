@@ -1,5 +1,7 @@
 //! The wording of errors, as Redis and Valkey have it.
 
+pub(super) mod in_stream;
+
 use std::borrow::Cow;
 use std::fmt::Write;
 
@@ -111,16 +113,6 @@ pub(super) const TOO_MANY_KEYS: Text =
     constant("ERR Number of keys can't be greater than number of args");
 pub(super) const SCRIPT_FLUSH_OPTION: Text =
     constant("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
-
-pub(super) const STREAM_ID: Text =
-    constant("ERR Invalid stream ID specified as stream command argument");
-pub(super) const STREAM_ID_TOO_SMALL: Text =
-    constant("ERR The ID specified in XADD is equal or smaller than the target stream top item");
-pub(super) const STREAM_ID_ZERO: Text =
-    constant("ERR The ID specified in XADD must be greater than 0-0");
-pub(super) const NEGATIVE_MAXLEN: Text = constant("ERR The MAXLEN argument must be >= 0.");
-pub(super) const TRIM_LIMIT: Text =
-    constant("ERR syntax error, LIMIT cannot be used without the special ~ option");
 
 pub(super) const EXPIRE_NX: Text =
     constant("ERR NX and XX, GT or LT options at the same time are not compatible");

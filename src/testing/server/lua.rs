@@ -1,5 +1,6 @@
 //! Runs scripts with a Lua 5.1 interpreter, as Redis does.
 
+mod arguments;
 mod cjson;
 mod random;
 
@@ -98,20 +99,20 @@ fn check_limit(lua: &Lua) -> Result<()> {
 
 impl Interpreter {
     fn start(mut seed: u64) -> Result<Interpreter> {
-        // By default, mlua would replace `pcall` and `xpcall`.
+        // No script may hide a panic with `pcall` or `xpcall`.
         let options = LuaOptions::new().catch_rust_panics(false);
         let lua = Lua::new_with(StdLib::TABLE | StdLib::STRING | StdLib::MATH, options)?;
         let xpcall = lua.globals().get("xpcall")?;
         random::install(&lua, &lua.globals().get("math")?, split_mix(&mut seed) as u32)?;
         let redis = redis_table(&lua)?;
-        let text_of = lua.create_function(caught_error)?;
+        let value_of = lua.create_function(error_value)?;
         let note = lua.create_function(|lua, name: LuaString| {
             note_missing(lua, &name.to_string_lossy());
             Ok(())
         })?;
         let sandbox = lua.load(include_str!("lua/sandbox.lua")).set_name("@sandbox");
         let check = lua.create_function(|lua, ()| check_limit(lua))?;
-        let globals: Table = sandbox.call((&redis, cjson::table(&lua)?, text_of, note, check))?;
+        let globals: Table = sandbox.call((&redis, cjson::table(&lua)?, value_of, note, check))?;
         lua.set_globals(globals.raw_get("_G")?)?;
         let describe_error = lua.create_function(describe_error)?;
         let triggers = HookTriggers::new().every_nth_instruction(COUNTED_INSTRUCTIONS);
@@ -141,26 +142,24 @@ impl Interpreter {
         self.globals.raw_set("KEYS", self.strings(keys)?)?;
         self.globals.raw_set("ARGV", self.strings(arguments)?)?;
         let context = RefCell::new(context);
-        let run = |words: &[Value]| {
-            with_command(words, |words| context.borrow_mut().call(words))
-                .unwrap_or_else(Reply::Error)
-        };
+        let run = |words: &[Value]| with_command(words, |words| context.borrow_mut().call(words));
         self.lua.scope(|scope| {
-            let call = |lua: &Lua, words: Variadic<Value>| {
-                let reply = run(&words);
-                if let Reply::Error(text) = &reply {
-                    return Err(Error::runtime(String::from_utf8_lossy(text)));
-                }
-                to_lua(lua, &reply)
+            let call = |lua: &Lua, words: Variadic<Value>| match run(&words) {
+                Ok(Reply::Error(text)) => Err(Error::external(CommandError(text))),
+                Ok(reply) => to_lua(lua, &reply),
+                Err(text) => Err(Error::runtime(String::from_utf8_lossy(&text))),
             };
-            let pcall = |lua: &Lua, words: Variadic<Value>| to_lua(lua, &run(&words));
+            let pcall = |lua: &Lua, words: Variadic<Value>| match run(&words) {
+                Ok(reply) => to_lua(lua, &reply),
+                Err(text) => table_with(lua, "err", &text).map(Value::Table),
+            };
             self.redis.raw_set("call", scope.create_function(call)?)?;
             self.redis.raw_set("pcall", scope.create_function(pcall)?)?;
             let check = |lua: &Lua, words: Variadic<Value>| {
                 let is_permitted = |words: &[&[u8]]| {
                     let context = context.borrow();
                     if find(words, context.version()).is_err() {
-                        note_missing(lua, "redis.acl_check_cmd with an unknown command");
+                        note_missing(lua, "redis.acl_check_cmd with an invalid command");
                     }
                     context.is_permitted(words)
                 };
@@ -242,14 +241,18 @@ fn with_command<T>(
     Ok(run(&Vec::from_iter(words.iter().map(Vec::as_slice))))
 }
 
+fn table_with(lua: &Lua, name: &str, text: &[u8]) -> Result<Table> {
+    lua.create_table_from([(name, lua.create_string(text)?)])
+}
+
 fn to_lua(lua: &Lua, reply: &Reply) -> Result<Value> {
-    let table = |name, text| {
-        let table = lua.create_table_from([(name, lua.create_string(text)?)])?;
-        Ok(Value::Table(table))
-    };
     match reply {
-        Reply::Status(text) => table("ok", text),
-        Reply::Error(text) => table("err", text),
+        Reply::Status(text) => table_with(lua, "ok", text).map(Value::Table),
+        Reply::Error(text) => {
+            let table = table_with(lua, "err", text)?;
+            table.raw_set("ignore_error_stats_update", true)?;
+            Ok(Value::Table(table))
+        }
         Reply::Integer(number) => Ok(Value::Number(*number as f64)),
         Reply::Bulk(text) => lua.create_string(text).map(Value::String),
         Reply::Nil => Ok(Value::Boolean(false)),
@@ -294,6 +297,11 @@ fn to_reply(lua: &Lua, value: &Value, depth: usize) -> Result<Reply> {
 
 // ---- errors --------------------------------------------------------------------------------------
 
+/// The error reply that `redis.call` raises.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", String::from_utf8_lossy(.0))]
+struct CommandError(Text);
+
 /// An error of a library such as `cjson`. Unlike one of a command it has no code, and begins with the
 /// line of its caller.
 fn raise(lua: &Lua, problem: &str) -> Error {
@@ -316,29 +324,30 @@ fn cause(error: &Value) -> Option<&Error> {
     cause
 }
 
-/// What `pcall` returns for an error.
-fn caught_error(lua: &Lua, error: Value) -> Result<Value> {
-    let text = match cause(&error) {
-        Some(Error::ExternalError(raised)) => Some(raised.to_string().into_bytes()),
-        Some(_) | None => error_text(&error),
-    };
-    text.map_or(Ok(error), |text| lua.create_string(text).map(Value::String))
+/// What Redis raises in place of an error of Rust, which no script can read: a table if it comes from
+/// a function in `redis`, and otherwise a string.
+fn error_value(lua: &Lua, error: Value) -> Result<Value> {
+    match cause(&error) {
+        Some(Error::RuntimeError(text)) => {
+            table_with(lua, "err", text.as_bytes()).map(Value::Table)
+        }
+        Some(other) => match other.downcast_ref() {
+            Some(CommandError(text)) => to_lua(lua, &Reply::Error(text.clone())),
+            None => lua.create_string(other.to_string()).map(Value::String),
+        },
+        None => Ok(error),
+    }
 }
 
 /// The text of an error of a command or of a function in `redis`. Scripts can also raise others.
 fn error_text(error: &Value) -> Option<Vec<u8>> {
-    match cause(error) {
-        Some(Error::RuntimeError(text)) => Some(text.clone().into_bytes()),
-        Some(other) => Some(format!("ERR {other}").into_bytes()),
-        None => {
-            let text: LuaString = error.as_table()?.raw_get("err").ok()?;
-            Some(text.as_bytes().to_vec())
-        }
-    }
+    let text: LuaString = error.as_table()?.raw_get("err").ok()?;
+    Some(text.as_bytes().to_vec())
 }
 
 /// Called by Lua where an error has been raised: returns a table with its text and line.
 fn describe_error(lua: &Lua, error: Value) -> Result<Table> {
+    let error = error_value(lua, error)?;
     let text = match error_text(&error) {
         Some(text) => text,
         None => [b"ERR ", error.to_string()?.as_bytes()].concat(),
@@ -348,7 +357,7 @@ fn describe_error(lua: &Lua, error: Value) -> Result<Table> {
             frame.current_line().filter(|_| frame.source().source.as_deref() == Some(SCRIPT))
         })
     };
-    let table = lua.create_table_from([("err", lua.create_string(text)?)])?;
+    let table = table_with(lua, "err", &text)?;
     table.raw_set("line", (0..).map_while(line_of).flatten().next())?;
     Ok(table)
 }
@@ -368,8 +377,11 @@ fn redis_table(lua: &Lua) -> Result<Table> {
     };
     redis.raw_set("status_reply", reply("ok", <[u8]>::to_vec)?)?;
     redis.raw_set("error_reply", reply("err", with_error_code)?)?;
-    let sha1hex = |_: &Lua, arguments: Variadic<LuaString>| match &arguments[..] {
-        [text] => Ok(sha1_smol::Sha1::from(&*text.as_bytes()).digest().to_string()),
+    let sha1hex = |lua: &Lua, arguments: Variadic<Value>| match &arguments[..] {
+        [value] => {
+            let text = lua.coerce_string(value.clone())?.map(|text| text.as_bytes().to_vec());
+            Ok(sha1_smol::Sha1::from(text.unwrap_or_default()).digest().to_string())
+        }
         _ => Err(Error::runtime("ERR wrong number of arguments")),
     };
     redis.raw_set("sha1hex", lua.create_function(sha1hex)?)?;
@@ -377,9 +389,14 @@ fn redis_table(lua: &Lua) -> Result<Table> {
         redis.raw_set(name, level)?;
     }
     redis.raw_set("log", lua.create_function(log)?)?;
-    let set_protocol = |lua: &Lua, protocol: f64| {
-        if protocol == 2.0 {
-            return Ok(());
+    let set_protocol = |lua: &Lua, arguments: Variadic<Value>| {
+        let [protocol] = &arguments[..] else {
+            return Err(Error::runtime("ERR redis.setresp() requires one argument."));
+        };
+        match arguments::to_integer(lua, protocol)? {
+            Some(2) => return Ok(()),
+            Some(3) => {}
+            _ => return Err(Error::runtime("ERR RESP version must be 2 or 3.")),
         }
         note_missing(lua, "redis.setresp");
         Err(Error::runtime("ERR this simulated server gives scripts only the types of RESP2"))
@@ -390,20 +407,24 @@ fn redis_table(lua: &Lua) -> Result<Table> {
     Ok(redis)
 }
 
-/// An error of one word gets the code `ERR`.
+/// An error of one word gets the code `ERR`. It ends at a zero byte, and loses final line breaks.
 fn with_error_code(text: &[u8]) -> Vec<u8> {
     let text = text.strip_prefix(b"-").unwrap_or(text);
+    let mut text = text.split(|byte| *byte == 0).next().unwrap_or_default();
+    while let [rest @ .., b'\r' | b'\n'] = text {
+        text = rest;
+    }
     if text.contains(&b' ') { text.to_vec() } else { [b"ERR ", text].concat() }
 }
 
-fn log(_: &Lua, arguments: Variadic<Value>) -> Result<()> {
+fn log(lua: &Lua, arguments: Variadic<Value>) -> Result<()> {
     let [level, words @ ..] = &arguments[..] else {
         return Err(Error::runtime("ERR redis.log() requires two arguments or more."));
     };
     if words.is_empty() {
         return Err(Error::runtime("ERR redis.log() requires two arguments or more."));
     }
-    match level.as_integer() {
+    match arguments::to_integer(lua, level)? {
         None => Err(Error::runtime("ERR First argument must be a number (log level).")),
         Some(0..=3) => {
             let words = words.iter().map(Value::to_string).collect::<Result<Vec<_>>>()?;

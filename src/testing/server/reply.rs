@@ -73,8 +73,14 @@ pub(super) enum Shape {
     Map,
     /// The string is for people: verbatim in RESP3.
     Verbatim,
-    /// Nil stands for an array, which RESP2 tells from a string.
+    /// Each nil stands for an array, which RESP2 tells from a string.
     Array,
+    /// Only the last element has the shape `Array`.
+    EndsWithArray,
+    /// Each element has the shape `Map`.
+    Maps,
+    /// Like `Array`, with a key and its entries in each element: a map in RESP3.
+    Streams,
     /// The array is a set in RESP3.
     Set,
     /// The string, or each string of the array, is a double in RESP3.
@@ -101,12 +107,22 @@ impl Reply {
             }
             (Reply::Bulk(text), Protocol::Resp3, Shape::Double) => write_line(out, b',', text),
             (Reply::Bulk(text), ..) => write_bulk(out, text),
-            (Reply::Nil, Protocol::Resp2, Shape::Array) => out.extend_from_slice(b"*-1\r\n"),
+            (Reply::Nil, Protocol::Resp2, Shape::Array | Shape::Streams) => {
+                out.extend_from_slice(b"*-1\r\n")
+            }
             (Reply::Nil, ..) => write_nil(out, protocol),
             (Reply::Array(replies), Protocol::Resp3, Shape::Pairs | Shape::ScoredPairs) => {
                 write_number(out, b'*', replies.len() as i64 / 2);
                 let shape = if shape == Shape::Pairs { Shape::Plain } else { Shape::Scored };
                 replies.chunks(2).for_each(|pair| write_array(out, pair, protocol, shape));
+            }
+            (Reply::Array(streams), Protocol::Resp3, Shape::Streams) => {
+                write_number(out, b'%', streams.len() as i64);
+                for stream in streams {
+                    if let Reply::Array(pair) = stream {
+                        pair.iter().for_each(|reply| reply.write(out, protocol, Shape::Plain));
+                    }
+                }
             }
             (Reply::Array(replies), ..) => write_array(out, replies, protocol, shape),
         }
@@ -125,6 +141,9 @@ fn write_array(out: &mut Vec<u8>, replies: &[Reply], protocol: Protocol, shape: 
             (Shape::Scored, Reply::Array(_)) => Shape::Scored,
             (Shape::Scored, _) if index + 1 == length => Shape::Double,
             (Shape::Double, _) => Shape::Double,
+            (Shape::Array | Shape::Streams, _) => Shape::Array,
+            (Shape::EndsWithArray, _) if index + 1 == length => Shape::Array,
+            (Shape::Maps, _) => Shape::Map,
             _ => Shape::Plain,
         };
         reply.write(out, protocol, shape);

@@ -1,238 +1,188 @@
-//! Commands on streams, to which some libraries log what happens to locks.
+//! Streams, and the commands that add, list and delete their entries.
 
-use std::collections::VecDeque;
+pub(super) mod groups;
+mod ids;
+pub(super) mod info;
+pub(super) mod pending;
+pub(super) mod reads;
+mod trim;
+
+use std::collections::{BTreeMap, VecDeque};
 
 use super::arguments::{integer, is};
-use super::connection::Connection;
+use super::call::{Call, Outcome};
+use super::errors::{self, in_stream};
 use super::keyspace::Value;
-use super::reply::{Reply, Text};
-use super::{Server, errors};
+use super::reply::{Reply, Shape, Text};
+use groups::Group;
+use ids::{Id, NewId};
+use trim::Options;
 
-/// Milliseconds and a sequence number.
-type EntryId = (u64, u64);
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// The value of a key of the type `stream`.
+#[derive(Clone, Debug, Default)]
 pub(super) struct Stream {
-    /// Oldest first.
-    entries: VecDeque<Entry>,
-    last: EntryId,
-    /// How many entries were added since the stream was empty.
-    added: u64,
+    log: Log,
+    groups: BTreeMap<Vec<u8>, Group>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Entry {
-    id: EntryId,
-    /// `MAXLEN ~` deletes only whole blocks, as Redis stores them.
-    block: u64,
-    /// Names and values.
-    fields: Vec<Vec<u8>>,
+/// The entries of a stream, and what it remembers of deleted ones.
+#[derive(Clone, Debug, Default)]
+struct Log {
+    /// The names and values of each entry.
+    entries: BTreeMap<Id, Vec<Vec<u8>>>,
+    /// Oldest first.
+    blocks: VecDeque<Block>,
+    /// The greatest id that was ever added.
+    last: Id,
+    /// The greatest id that `XDEL` has deleted.
+    last_deleted: Id,
+    /// How many entries were ever added.
+    added: i64,
+}
+
+/// Entries that Redis stores together. Trimming with `~` deletes only whole blocks.
+#[derive(Clone, Copy, Debug)]
+struct Block {
+    last: Id,
+    added: usize,
+    remaining: usize,
 }
 
 /// Entries in a block. Redis also ends one that has 4 KiB.
-const BLOCK: u64 = 100;
+const BLOCK: usize = 100;
 
-#[derive(Clone, Copy, Debug)]
-struct Trim {
-    length: usize,
-    is_approximate: bool,
-}
-
-/// `MINID` is missing.
-pub(super) fn xadd(
-    server: &mut Server,
-    connection: &mut Connection,
-    arguments: &[&[u8]],
-) -> Result<Reply, Text> {
-    let (database, key) = (connection.database, arguments[1]);
-    let (mut trim, mut creates) = (None, true);
-    let mut rest = &arguments[2..];
-    loop {
-        rest = match rest {
-            [option, rest @ ..] if is(option, "NOMKSTREAM") => {
-                creates = false;
-                rest
-            }
-            [option, rest @ ..] if is(option, "MAXLEN") => {
-                let (parsed, rest) = parse_trim(rest)?;
-                trim = Some(parsed);
-                rest
-            }
-            _ => break,
-        };
-    }
-    let Some((id, fields)) = rest.split_first() else { return Err(errors::wrong_arity("xadd")) };
-    let new_id = NewId::parse(id)?;
-    if fields.is_empty() || fields.len() % 2 != 0 {
-        return Err(errors::wrong_arity("xadd"));
-    }
-    if new_id == NewId::Exact((0, 0)) {
-        return Err(errors::STREAM_ID_ZERO);
-    }
-    let last = stream(server, connection, key)?.map(|stream| stream.last);
-    if last.is_none() && !creates {
-        return Ok(Reply::Nil);
-    }
-    let now_ms = u64::try_from(server.now_ms()).unwrap_or(0);
-    let id = new_id.resolve(last.unwrap_or_default(), now_ms).ok_or(errors::STREAM_ID_TOO_SMALL)?;
-    if last.is_none() {
-        server.keys.set(database, key, Value::Stream(Stream::default()), None);
-    }
-    if let Some(Value::Stream(stream)) = server.keys.get_mut(database, key) {
-        stream.add(id, fields.iter().map(|text| text.to_vec()).collect());
-        if let Some(trim) = trim {
-            stream.trim(trim);
+impl Log {
+    fn add(&mut self, id: Id, fields: &[&[u8]]) {
+        match self.blocks.back_mut().filter(|block| block.added < BLOCK) {
+            Some(it) => *it = Block { last: id, added: it.added + 1, remaining: it.remaining + 1 },
+            None => self.blocks.push_back(Block { last: id, added: 1, remaining: 1 }),
         }
-    }
-    server.keys.touch(database, key);
-    Ok(id_reply(id))
-}
-
-fn parse_trim<'a, 'b>(options: &'a [&'b [u8]]) -> Result<(Trim, &'a [&'b [u8]]), Text> {
-    let (is_approximate, options) = match options {
-        [b"~", rest @ ..] => (true, rest),
-        [b"=", rest @ ..] => (false, rest),
-        _ => (false, options),
-    };
-    let Some((length, mut rest)) = options.split_first() else { return Err(errors::SYNTAX) };
-    let length = usize::try_from(integer(length)?).map_err(|_| errors::NEGATIVE_MAXLEN)?;
-    if let [option, limit, behind @ ..] = rest
-        && is(option, "LIMIT")
-    {
-        integer(limit)?;
-        if !is_approximate {
-            return Err(errors::TRIM_LIMIT);
-        }
-        rest = behind;
-    }
-    Ok((Trim { length, is_approximate }, rest))
-}
-
-/// An id as `XADD` takes it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum NewId {
-    /// `*`
-    Now,
-    /// `5-*`
-    Next(u64),
-    Exact(EntryId),
-}
-
-impl NewId {
-    fn parse(text: &[u8]) -> Result<NewId, Text> {
-        if text == b"*" {
-            return Ok(NewId::Now);
-        }
-        if let Some(ms) = text.strip_suffix(b"-*") {
-            return parse_id(ms, 0).map(|(ms, _)| NewId::Next(ms));
-        }
-        parse_id(text, 0).map(NewId::Exact)
-    }
-
-    /// `None` if it does not follow the last one.
-    fn resolve(self, last: EntryId, now_ms: u64) -> Option<EntryId> {
-        let following = |ms| if ms == last.0 { (ms, last.1.saturating_add(1)) } else { (ms, 0) };
-        let id = match self {
-            NewId::Now => following(now_ms.max(last.0)),
-            NewId::Next(ms) => following(ms),
-            NewId::Exact(id) => id,
-        };
-        (id > last).then_some(id)
-    }
-}
-
-/// An id, or its milliseconds alone.
-fn parse_id(text: &[u8], sequence: u64) -> Result<EntryId, Text> {
-    let parse = || -> Option<EntryId> {
-        let text = std::str::from_utf8(text).ok()?;
-        match text.split_once('-') {
-            Some((ms, sequence)) => Some((ms.parse().ok()?, sequence.parse().ok()?)),
-            None => Some((text.parse().ok()?, sequence)),
-        }
-    };
-    parse().ok_or(errors::STREAM_ID)
-}
-
-fn id_reply((ms, sequence): EntryId) -> Reply {
-    Reply::bulk(format!("{ms}-{sequence}"))
-}
-
-impl Stream {
-    fn add(&mut self, id: EntryId, fields: Vec<Vec<u8>>) {
-        if self.entries.is_empty() {
-            self.added = 0;
-        }
-        self.entries.push_back(Entry { id, block: self.added / BLOCK, fields });
+        self.entries.insert(id, fields.iter().map(|text| text.to_vec()).collect());
         self.added += 1;
         self.last = id;
     }
 
-    fn trim(&mut self, Trim { length, is_approximate }: Trim) {
-        let excess = self.entries.len().saturating_sub(length);
-        let deleted = match self.entries.get(excess) {
-            // The block of the first entry that stays.
-            Some(stays) if is_approximate => {
-                let block = stays.block;
-                self.entries.iter().take_while(|entry| entry.block < block).count()
-            }
-            Some(_) | None => excess,
-        };
-        self.entries.drain(..deleted);
+    /// Returns whether there was such an entry.
+    fn remove(&mut self, id: Id) -> bool {
+        if self.entries.remove(&id).is_none() {
+            return false;
+        }
+        let at = self.blocks.partition_point(|block| block.last < id);
+        self.blocks[at].remaining -= 1;
+        if self.blocks[at].remaining == 0 {
+            self.blocks.remove(at);
+        }
+        true
+    }
+
+    fn first(&self) -> Option<Id> {
+        self.entries.keys().next().copied()
+    }
+
+    /// An id with the fields of its entry, or with nil if that was deleted.
+    fn reply(&self, id: Id) -> Reply {
+        let fields = self.entries.get(&id).cloned().map_or(Reply::Nil, Reply::bulks);
+        Reply::Array(vec![id.reply(), fields])
     }
 }
 
-fn stream<'s>(
-    server: &'s Server,
-    connection: &Connection,
-    key: &[u8],
-) -> Result<Option<&'s Stream>, Text> {
-    match server.keys.get(connection.database, key) {
-        None => Ok(None),
-        Some(Value::Stream(stream)) => Ok(Some(stream)),
-        Some(_) => Err(errors::WRONG_TYPE),
+impl Call<'_> {
+    fn stream(&mut self, key: &[u8]) -> Result<Option<&mut Stream>, Text> {
+        match self.server.keys.get_mut(self.database, key) {
+            None => Ok(None),
+            Some(Value::Stream(stream)) => Ok(Some(stream)),
+            Some(_) => Err(errors::WRONG_TYPE),
+        }
+    }
+
+    fn stream_or_new(&mut self, key: &[u8]) -> Result<&mut Stream, Text> {
+        if self.get(key).is_none() {
+            self.server.keys.set(self.database, key, Value::Stream(Stream::default()), None);
+        }
+        self.stream(key)?.ok_or(errors::NO_SUCH_KEY)
+    }
+
+    /// Notes that `count` entries were deleted, and returns that number.
+    fn deleted(&mut self, key: &[u8], count: usize) -> Reply {
+        if count > 0 {
+            self.server.keys.touch(self.database, key);
+        }
+        Reply::count(count)
     }
 }
 
-pub(super) fn xlen(
-    server: &mut Server,
-    connection: &mut Connection,
-    arguments: &[&[u8]],
-) -> Result<Reply, Text> {
-    let stream = stream(server, connection, arguments[1])?;
-    Ok(Reply::Integer(stream.map_or(0, |stream| stream.entries.len() as i64)))
+pub(super) fn xadd(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    let key = arguments[1];
+    let (options, rest) = Options::parse(&arguments[2..])?;
+    let new_id = rest.first().map(|id| NewId::parse(id)).transpose()?;
+    options.check_limit()?;
+    let has_pairs = rest.len() >= 3 && rest.len() % 2 == 1;
+    let new_id = new_id.filter(|_| has_pairs).ok_or_else(|| errors::wrong_arity("xadd"))?;
+    if new_id == NewId::Exact(Id::MIN) {
+        return Err(in_stream::ID_ZERO);
+    }
+    if options.needs_stream && call.stream(key)?.is_none() {
+        return Ok(Reply::Nil);
+    }
+    let now_ms = u64::try_from(call.server.now_ms()).unwrap_or(0);
+    let log = &mut call.stream_or_new(key)?.log;
+    let id = new_id.resolve(log.last, now_ms)?;
+    log.add(id, &rest[1..]);
+    options.trim(log);
+    call.server.keys.touch(call.database, key);
+    Ok(id.reply())
 }
 
-/// Exclusive ids are missing.
-pub(super) fn xrevrange(
-    server: &mut Server,
-    connection: &mut Connection,
-    arguments: &[&[u8]],
-) -> Result<Reply, Text> {
-    let bound = |text: &[u8], sequence| match text {
-        b"-" => Ok((0, 0)),
-        b"+" => Ok((u64::MAX, u64::MAX)),
-        _ => parse_id(text, sequence),
-    };
-    let (end, start) = (bound(arguments[2], u64::MAX)?, bound(arguments[3], 0)?);
-    let mut count = i64::MAX;
+pub(super) fn xtrim(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    let (options, rest) = Options::parse(&arguments[2..])?;
+    if options.needs_stream || !rest.is_empty() {
+        return Err(errors::SYNTAX);
+    }
+    options.check_for_xtrim()?;
+    let count = call.stream(arguments[1])?.map_or(0, |stream| options.trim(&mut stream.log));
+    Ok(call.deleted(arguments[1], count))
+}
+
+pub(super) fn xdel(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    let Some(Stream { log, .. }) = call.stream(arguments[1])? else { return Ok(Reply::count(0)) };
+    let mut ids = Id::parse_all(&arguments[2..])?;
+    ids.retain(|id| log.remove(*id));
+    log.last_deleted = ids.iter().copied().fold(log.last_deleted, Id::max);
+    Ok(call.deleted(arguments[1], ids.len()))
+}
+
+pub(super) fn xlen(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    Ok(Reply::count(call.stream(arguments[1])?.map_or(0, |stream| stream.log.entries.len())))
+}
+
+/// `XRANGE` and `XREVRANGE`.
+pub(super) fn xrange(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    call.shape = Shape::Array;
+    let is_reversed = is(arguments[0], "XREVRANGE");
+    let (start, end) = if is_reversed { (3, 2) } else { (2, 3) };
+    let (start, end) = (Id::parse_start(arguments[start])?, Id::parse_end(arguments[end])?);
+    let mut count = usize::MAX;
     for option in arguments[4..].chunks(2) {
         count = match option {
-            [name, value] if is(name, "COUNT") => integer(value)?,
+            [name, value] if is(name, "COUNT") => parse_count(value)?,
             _ => return Err(errors::SYNTAX),
         };
     }
-    let Some(stream) = stream(server, connection, arguments[1])? else {
+    let Some(Stream { log, .. }) = call.stream(arguments[1])? else {
         return Ok(Reply::Array(Vec::new()));
     };
-    if count <= 0 {
+    if count == 0 {
         return Ok(Reply::Nil);
     }
-    let entries = stream.entries.iter().rev().filter(|entry| (start..=end).contains(&entry.id));
-    let reply = |entry: &Entry| {
-        let fields = entry.fields.iter().map(|text| Reply::Bulk(text.clone())).collect();
-        Reply::Array(vec![id_reply(entry.id), Reply::Array(fields)])
-    };
-    Ok(Reply::Array(
-        entries.take(usize::try_from(count).unwrap_or(usize::MAX)).map(reply).collect(),
-    ))
+    let entries = ids::between(&log.entries, start, end).map(|(id, _)| log.reply(*id));
+    Ok(Reply::Array(if is_reversed {
+        entries.rev().take(count).collect()
+    } else {
+        entries.take(count).collect()
+    }))
+}
+
+/// A negative count is the same as 0.
+fn parse_count(text: &[u8]) -> Result<usize, Text> {
+    Ok(usize::try_from(integer(text)?.max(0)).unwrap_or(usize::MAX))
 }

@@ -17,7 +17,10 @@ const MISSING_OPTIONS: &[(&str, usize, &str)] = &[
     ("DELEX", 2, "IFDEQ IFDNE"),
     ("HSCAN", 3, "NOVALUES"),
     ("SET", 3, "IFEQ IFNE IFDEQ IFDNE"),
-    ("XADD", 2, "MINID KEEPREF DELREF ACKED IDMP IDMPAUTO"),
+    ("XADD", 2, "KEEPREF DELREF ACKED IDMP IDMPAUTO"),
+    ("XREAD", 3, "+"),
+    ("XREADGROUP", 4, "CLAIM"),
+    ("XTRIM", 2, "KEEPREF DELREF ACKED"),
     ("ZINTER", 3, "COUNT"),
     ("ZINTERSTORE", 4, "COUNT"),
     ("ZRANK", 3, "WITHSCORE"),
@@ -31,7 +34,7 @@ const MISSING_OPTIONS: &[(&str, usize, &str)] = &[
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Refusal {
-    /// What is missing, for instance `GEOADD`, `XADD with MINID` or `cmsgpack`.
+    /// What is missing, for instance `GEOADD`, `XADD with KEEPREF` or `cmsgpack`.
     pub missing: String,
     /// The command with its arguments; empty if a part of Lua is missing.
     pub words: Vec<Vec<u8>>,
@@ -131,9 +134,6 @@ impl Server {
             "client|tracking" if *error == *errors::ONLY_BCAST => "CLIENT TRACKING without BCAST",
             "client|kill" if *error == *errors::SYNTAX => {
                 "CLIENT KILL with a filter other than ID or ADDR"
-            }
-            "xrevrange" if arguments.iter().skip(2).any(|id| id.starts_with(b"(")) => {
-                "XREVRANGE with an exclusive ID"
             }
             _ => {
                 let row = MISSING_OPTIONS.iter().find(|(name, ..)| is(whole.as_bytes(), name));

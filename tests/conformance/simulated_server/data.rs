@@ -60,7 +60,7 @@ const GROUPS: [&str; 6] = [
      zrangestore lex lex X X bylex, zremrangebylex lex X X",
 ];
 
-const FOR_ANY_TYPE: &str = "rename K K, renamenx K K, copy K K, copy K K replace, copy K K db C, \
+pub(super) const FOR_ANY_TYPE: &str = "rename K K, renamenx K K, copy K K, copy K K replace, copy K K db C, \
      touch K K, type K, del K, pexpire K T, pttl K, expiretime K, pexpiretime K, ~keys P, \
      ~scan 0 match P count 99, ~scan 0 count 99 type zset, ?randomkey";
 
@@ -91,18 +91,18 @@ fn data_words(kind: &str) -> &'static [&'static str] {
         "W" => &["0", "0", "0.5", "-1", "x"],
         "P" => &["*", "a*", "?", "[^a]*"],
         "R" => &["0", "0", "1", "2", "-1", "-1", "-2", "-9", "9", "x"],
-        _ => words(kind),
+        _ => streams::stream_words(kind),
     }
 }
 
 #[derive(Clone, Debug)]
-enum Step {
+pub(super) enum Step {
     Send { connection: usize, command: String, via: Via },
     Other(Op),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Via {
+pub(super) enum Via {
     Request,
     Transaction,
     Script(&'static str),
@@ -128,17 +128,22 @@ fn command_of(commands: Vec<&'static str>) -> impl Strategy<Value = String> {
     )
 }
 
+pub(super) fn forms(group: &'static str) -> Vec<&'static str> {
+    group.split(", ").collect()
+}
+
+/// Sends one of `commands`, in any protocol and by any way.
+pub(super) fn send(commands: Vec<&'static str>) -> impl Strategy<Value = Step> {
+    let via = prop_oneof![
+        5 => Just(Via::Request),
+        1 => Just(Via::Transaction),
+        2 => prop::sample::select(&SCRIPTS).prop_map(Via::Script),
+    ];
+    (prop::sample::select(&SENDERS), command_of(commands), via)
+        .prop_map(|(connection, command, via)| Step::Send { connection, command, via })
+}
+
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let forms = |group: &'static str| Vec::from_iter(group.split(", "));
-    let send = move |commands| {
-        let via = prop_oneof![
-            5 => Just(Via::Request),
-            1 => Just(Via::Transaction),
-            2 => prop::sample::select(&SCRIPTS).prop_map(Via::Script),
-        ];
-        (prop::sample::select(&SENDERS), command_of(commands), via)
-            .prop_map(|(connection, command, via)| Step::Send { connection, command, via })
-    };
     // Sorted sets have the most commands.
     prop::sample::select(&[0, 1, 2, 2, 3, 4, 4, 4, 5]).prop_flat_map(move |group| {
         let own = forms(GROUPS[group]);
@@ -159,7 +164,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 /// A reply in RESP: its first line, and its text or its elements.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Tree(String, Vec<Tree>);
+pub(super) struct Tree(pub(super) String, pub(super) Vec<Tree>);
 
 impl Tree {
     fn read(input: &mut impl BufRead) -> Tree {
@@ -200,7 +205,7 @@ impl Tree {
 }
 
 impl Run<'_> {
-    fn for_data(real: &mut Real) -> Run<'_> {
+    pub(super) fn for_data(real: &mut Real) -> Run<'_> {
         let mut run = Run::start_with(real, |options| {
             Simulated::new(Options { scripts: Box::new(LuaScripts::new(0)), ..options })
                 .with_order(7)
@@ -208,11 +213,15 @@ impl Run<'_> {
         run.connections[TRACKER] = run.connect(CONNECTIONS - 1);
         run.check(TRACKER, "CLIENT TRACKING ON BCAST");
         run.simulated.take_refusals();
+        // These always get a reply, which can be late on a busy machine.
+        for sender in SENDERS {
+            run.connections[sender].stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+        }
         run
     }
 
     /// Returns the replies of the simulated and the real server.
-    fn ask(&mut self, connection: usize, words: &[&str]) -> [Tree; 2] {
+    pub(super) fn ask(&mut self, connection: usize, words: &[&str]) -> [Tree; 2] {
         self.send(connection, &cmd(words[0]).arg(&words[1..]).get_packed_command());
         let Both { stream, id, .. } = &mut self.connections[connection];
         let mut output = Vec::new();
@@ -232,7 +241,9 @@ impl Run<'_> {
             Via::Script(script) => {
                 self.ask(connection, &[&["EVAL", script, "0"], &words[..]].concat())
             }
-            Via::Request if !words[0].starts_with('b') => self.ask(connection, &words),
+            Via::Request if !words[0].starts_with('b') && !words.contains(&"block") => {
+                self.ask(connection, &words)
+            }
             // In a transaction, no command blocks.
             Via::Request | Via::Transaction => {
                 self.ask(connection, &["MULTI"]);
@@ -257,11 +268,9 @@ impl Run<'_> {
         }
     }
 
-    fn compare_contents(&mut self) -> Result<(), String> {
-        let reads =
-            ["get|K", "%hgetall|K", "lrange|K|0|-1", "~smembers|K", "zrange|K|0|-1|withscores"];
+    fn compare_contents(&mut self, reads: &[&str]) -> Result<(), String> {
         for key in KEYS.into_iter().chain(["float", "lex"]) {
-            for read in reads.into_iter().chain(["pttl|K"]) {
+            for read in reads.iter().chain(&["pttl|K"]) {
                 self.compare_command(0, &read.replace('K', key), Via::Request)?;
             }
         }
@@ -269,8 +278,33 @@ impl Run<'_> {
     }
 }
 
-fn agree([simulated, real]: [Tree; 2]) -> Result<(), String> {
+pub(super) fn agree([simulated, real]: [Tree; 2]) -> Result<(), String> {
     if simulated == real { Ok(()) } else { Err(format!("{simulated:?}, the server: {real:?}")) }
+}
+
+/// Compares random sequences of steps, and after each the replies to `reads` for every key.
+pub(super) fn compare_steps(
+    sequences: u64,
+    steps: impl Strategy<Value = Vec<Step>>,
+    reads: &[&str],
+) {
+    let Some(real) = redis_7_0() else { return };
+    let real = RefCell::new(real);
+    let result = runner(sequences).run(&steps, |steps| {
+        let mut real = real.borrow_mut();
+        let mut run = Run::for_data(&mut real);
+        for step in &steps {
+            let result = match step {
+                Step::Send { connection, command, via } => {
+                    run.compare_command(*connection, command, *via)
+                }
+                Step::Other(op) => run.execute(op),
+            };
+            result.map_err(|why| TestCaseError::fail(format!("{step:?}: {why}")))?;
+        }
+        run.compare_contents(reads).map_err(TestCaseError::fail)
+    });
+    result.unwrap_or_else(|error| panic!("{error}"));
 }
 
 mod commands_on_data_agree_with {
@@ -279,23 +313,9 @@ mod commands_on_data_agree_with {
     #[test]
     #[ignore = "slow"]
     fn redis() {
-        let Some(real) = redis_7_0() else { return };
-        let real = RefCell::new(real);
-        let result = runner(SEQUENCES).run(&steps(), |steps| {
-            let mut real = real.borrow_mut();
-            let mut run = Run::for_data(&mut real);
-            for step in &steps {
-                let result = match step {
-                    Step::Send { connection, command, via } => {
-                        run.compare_command(*connection, command, *via)
-                    }
-                    Step::Other(op) => run.execute(op),
-                };
-                result.map_err(|why| TestCaseError::fail(format!("{step:?}: {why}")))?;
-            }
-            run.compare_contents().map_err(TestCaseError::fail)
-        });
-        result.unwrap_or_else(|error| panic!("{error}"));
+        let reads =
+            ["get|K", "%hgetall|K", "lrange|K|0|-1", "~smembers|K", "zrange|K|0|-1|withscores"];
+        compare_steps(SEQUENCES, steps(), &reads);
     }
 }
 
@@ -333,7 +353,9 @@ mod special_cases_of_data_agree_with {
         run.check(0, "SETRANGE a 536870912 x");
 
         // The user `app` may use `a`, but not `b`.
-        for form in GROUPS.into_iter().chain([FOR_ANY_TYPE]).flat_map(|group| group.split(", ")) {
+        for form in
+            GROUPS.into_iter().chain([FOR_ANY_TYPE, streams::USUAL, streams::RARE]).flat_map(forms)
+        {
             let form = form.trim_start_matches(['~', '%', '?']).replace(" C K", " 1 K");
             for allowed in 0..3 {
                 let command = form.replacen('K', "a", allowed).replace('K', "b");
@@ -344,7 +366,7 @@ mod special_cases_of_data_agree_with {
     }
 }
 
-fn redis_7_0() -> Option<Real> {
+pub(super) fn redis_7_0() -> Option<Real> {
     let real = is_installed(Program::Redis).then(|| Real::start(Program::Redis))?;
     if !real.version.to_string().starts_with("7.0.") {
         leasehold_tests::skip("the commands on data are compared with Redis 7.0 only");

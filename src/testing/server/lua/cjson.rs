@@ -2,26 +2,28 @@
 //!
 //! Strings are bytes that need not be UTF-8, and scripts can see the errors. So no JSON crate fits.
 
-use mlua::{Lua, Result, Table, Value};
+use mlua::{Lua, Result, Table, Value, Variadic};
 
+use super::super::arguments::is;
 use super::super::floats::general;
+use super::arguments::{only, type_name, wrong_type};
 use super::{MAX_DEPTH, number, raise, too_deep};
 
 pub(super) fn table(lua: &Lua) -> Result<Table> {
     let cjson = lua.create_table()?;
     cjson.raw_set("null", Value::NULL)?;
-    let encode = |lua: &Lua, value: Value| {
+    let encode = |lua: &Lua, values: Variadic<Value>| {
         let mut out = Vec::new();
-        encode(lua, &value, 0, &mut out)?;
+        encode(lua, only(lua, &values)?, 0, &mut out)?;
         lua.create_string(out)
     };
     cjson.raw_set("encode", lua.create_function(encode)?)?;
-    let decode = |lua: &Lua, text: Value| {
-        let kind = if text.is_null() { "userdata" } else { text.type_name() };
-        let Some(text) = lua.coerce_string(text)? else {
-            let problem = format!("bad argument #1 to 'decode' (string expected, got {kind})");
-            return Err(raise(lua, &problem));
-        };
+    let decode = |lua: &Lua, values: Variadic<Value>| {
+        let text = lua.coerce_string(only(lua, &values)?.clone())?;
+        let text = text.ok_or_else(|| wrong_type(lua, &values, 0, "string"))?;
+        if matches!(text.as_bytes()[..], [0, _, ..] | [_, 0, ..]) {
+            return Err(raise(lua, "JSON parser does not support UTF-16 or UTF-32"));
+        }
         let mut parser = Parser { lua, text: &text.as_bytes(), at: 0, start: 0 };
         let first = parser.token()?;
         let value = parser.value(first, 0)?;
@@ -65,6 +67,10 @@ fn encode(lua: &Lua, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<(
         if depth >= MAX_DEPTH {
             return Err(too_deep(lua));
         }
+        // The sandbox hides the functions of a library behind an empty table.
+        if table.metatable().is_some_and(|it| it.raw_get("is_library").unwrap_or(false)) {
+            return refuse("function", "type not supported");
+        }
         let pairs = table.pairs().collect::<Result<Vec<(Value, Value)>>>()?;
         let index = |key| number(key).filter(|it| *it >= 1.0 && it.fract() == 0.0);
         let last = pairs.iter().try_fold(0, |last, (key, _)| Some(last.max(index(key)? as usize)));
@@ -86,8 +92,12 @@ fn encode(lua: &Lua, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<(
             out.extend((at > 0).then_some(b','));
             match (key.as_string(), number(key)) {
                 (Some(text), _) => encode_string(&text.as_bytes(), out),
-                (_, Some(number)) => encode_string(general(number, 14).as_bytes(), out),
-                _ => return refuse(key.type_name(), "table key must be a number or string"),
+                (_, Some(_)) => {
+                    out.push(b'"');
+                    encode(lua, key, depth, out)?;
+                    out.push(b'"');
+                }
+                _ => return refuse(type_name(key), "table key must be a number or string"),
             }
             out.push(b':');
             encode(lua, value, depth + 1, out)?;
@@ -109,6 +119,12 @@ fn encode_string(text: &[u8], out: &mut Vec<u8>) {
         }
     }
     out.push(b'"');
+}
+
+/// Unlike JSON, cjson also has numbers such as `Infinity`, `NaN`, `+1` and `0x10`.
+fn begins_number(text: &[u8]) -> bool {
+    matches!(text, [b'-' | b'+' | b'0'..=b'9', ..])
+        || text.get(..3).is_some_and(|word| is(word, "inf") || is(word, "nan"))
 }
 
 enum Token {
@@ -176,16 +192,19 @@ impl Parser<'_> {
         let rest = &self.text[self.at..];
         let scalar = |length, value| (length, Token::Scalar(value));
         let (length, token) = match rest {
-            [] => (0, Token::End),
+            [] | [0, ..] => (0, Token::End),
             [b'"', ..] => return self.string(),
             [sign @ (b'[' | b']' | b'{' | b'}' | b':' | b','), ..] => (1, Token::Sign(*sign)),
             _ if rest.starts_with(b"true") => scalar(4, Value::Boolean(true)),
             _ if rest.starts_with(b"false") => scalar(5, Value::Boolean(false)),
             _ if rest.starts_with(b"null") => scalar(4, Value::NULL),
-            [b'-' | b'+' | b'0'..=b'9', ..] => {
-                let digits = rest.iter().take_while(|it| b"+-.0123456789eE".contains(it)).count();
+            _ if begins_number(rest) => {
+                let is_part = |byte: &&u8| byte.is_ascii_alphanumeric() || b"+-.".contains(byte);
+                let digits = rest.iter().take_while(is_part).count();
+                // Lua reads numbers with `strtod` of C, as cjson does.
                 let parse = |length| {
-                    let number = str::from_utf8(&rest[..length]).ok()?.parse().ok()?;
+                    let text = Value::String(self.lua.create_string(&rest[..length]).ok()?);
+                    let number = self.lua.coerce_number(text).ok()??;
                     Some(scalar(length, Value::Number(number)))
                 };
                 (1..=digits).rev().find_map(parse).unwrap_or((0, Token::Invalid("invalid number")))

@@ -1,8 +1,8 @@
 //! `math.random` and `math.randomseed`. Those of Lua use `rand` of C, whose state all threads share.
 
-use mlua::{Lua, Result, Table, Variadic};
+use mlua::{Lua, Result, Table, Value, Variadic};
 
-use super::raise;
+use super::{arguments, raise};
 
 /// The state of the generator `lrand48` of POSIX, which Redis uses too.
 struct Random(u64);
@@ -23,27 +23,24 @@ impl Random {
 pub(super) fn install(lua: &Lua, math: &Table, seed: u32) -> Result<()> {
     lua.set_app_data(Random::seeded(seed));
     math.raw_set("random", lua.create_function(random)?)?;
-    let set_seed = |lua: &Lua, seed: f64| {
-        lua.set_app_data(Random::seeded(seed as i64 as u32));
+    let set_seed = |lua: &Lua, values: Variadic<Value>| {
+        lua.set_app_data(Random::seeded(arguments::integer(lua, &values, 0)? as u32));
         Ok(())
     };
     math.raw_set("randomseed", lua.create_function(set_seed)?)
 }
 
-fn random(lua: &Lua, bounds: Variadic<f64>) -> Result<f64> {
+fn random(lua: &Lua, bounds: Variadic<Value>) -> Result<f64> {
     let fraction = lua.app_data_mut::<Random>().map_or(0.0, |mut random| random.next());
-    let (low, high) = match bounds[..] {
-        [] => return Ok(fraction),
-        [high] => (1.0, high.trunc()),
-        [low, high] => (low.trunc(), high.trunc()),
+    let bound = |index| arguments::integer(lua, &bounds, index).map(f64::from);
+    let (low, high) = match bounds.len() {
+        0 => return Ok(fraction),
+        1 => (1.0, bound(0)?),
+        2 => (bound(0)?, bound(1)?),
         _ => return Err(raise(lua, "wrong number of arguments")),
     };
     if low > high {
-        let position = bounds.len();
-        return Err(raise(
-            lua,
-            &format!("bad argument #{position} to 'random' (interval is empty)"),
-        ));
+        return Err(arguments::bad(lua, bounds.len() - 1, "interval is empty"));
     }
     Ok((fraction * (high - low + 1.0)).floor() + low)
 }
