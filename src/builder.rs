@@ -413,6 +413,8 @@ impl Builder {
         let runtime = tokio::runtime::Handle::try_current().map_err(|_| ConnectError::NoRuntime)?;
         let (clock, random) = match endpoints.first().and_then(Endpoint::simulation) {
             Some(simulation) => simulation,
+            #[cfg(feature = "testing")]
+            None if crate::testing::refuses_real_client() => return Err(ConnectError::Closed),
             None => (Clock::start(), Random::from_system().map_err(ConnectError::NoRandomness)?),
         };
         let node_names: Arc<[String]> =

@@ -73,13 +73,15 @@ use crate::key::{SLOTS, slot};
 use crate::task::Task;
 use crate::token::Random;
 
+#[doc(inline)]
+pub use leasehold_libc::seed_clocks_and_randomness;
 pub(crate) use network::SimulatedStream;
 #[doc(hidden)]
 pub use network::Write;
 pub use network::{Direction, Message};
 use network::{Network, Reach};
 pub use seeds::{Coverage, FaultKind, Process, Seeds, Sim, TestResult, simulate};
-pub(crate) use seeds::{Observer, Release, Watcher};
+pub(crate) use seeds::{Observer, Release, Watcher, refuses_real_client};
 use server::{Options, Server, SlotTable, State, slot_of};
 
 /// Simulated Redis nodes and the network to them. See the [module](self) for an example.

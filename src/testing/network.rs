@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::server::{Change, ConnectionId, Server};
+use super::server::{Change, ConnectionId, Server, TtlEvent};
 use replication::{Replica, ReplicationEvent};
 
 /// Where a message goes.
@@ -69,6 +69,15 @@ pub(super) enum Traffic<'a> {
     Arrived { number: u64 },
     /// The server lacks something that a request needs, and that real Redis has.
     Unsupported(String),
+    /// A request has changed the TTL of a key, or has come after its end.
+    Ttl {
+        #[cfg_attr(
+            not(all(unix, feature = "testing-data")),
+            expect(dead_code, reason = "no URLs")
+        )]
+        node: usize,
+        event: TtlEvent,
+    },
     /// The client reads what the server has written `after` the request with this number.
     Read { after: u64, bytes: Vec<u8> },
 }
@@ -109,6 +118,8 @@ pub(super) struct State {
     events: BTreeMap<(Duration, u64), Event>,
     last_event: u64,
     pub(super) delay: Option<Delay>,
+    /// The next message on a route in one direction takes this long.
+    aimed: BTreeMap<Route, (Direction, Duration)>,
     pub(super) tap: Option<Tap>,
     /// A hash of all requests and their times.
     pub(super) digest: u64,
@@ -131,6 +142,13 @@ pub(super) struct Node {
 }
 
 type LinkId = u64;
+
+/// The messages at which a delay can be aimed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Route {
+    Host(HostId),
+    Link(LinkId),
+}
 
 /// Identifies the machine of a client: the seed of its random numbers.
 pub(super) type HostId = u64;
@@ -223,6 +241,7 @@ impl Network {
             events: BTreeMap::new(),
             last_event: 0,
             delay: None,
+            aimed: BTreeMap::new(),
             tap: None,
             digest: 0,
             replicas: BTreeMap::new(),
@@ -255,6 +274,12 @@ impl Network {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Lets the next message on a route in this direction take `delay`.
+    #[cfg(feature = "testing-data")]
+    pub(super) fn delay_next(&self, route: Route, direction: Direction, delay: Duration) {
+        self.lock().aimed.insert(route, (direction, delay));
+    }
+
     /// Connects a client. This takes as long as a request and its reply.
     pub(super) async fn connect(
         self: &Arc<Network>,
@@ -262,7 +287,7 @@ impl Network {
         node: usize,
     ) -> io::Result<SimulatedStream> {
         let round_trip = self.with(|state, _| {
-            let mut delay = |direction| state.draw_delay(Message { host, node, direction });
+            let mut delay = |direction| state.draw_delay(None, Message { host, node, direction });
             delay(Direction::Request) + delay(Direction::Reply)
         });
         if !round_trip.is_zero() {
@@ -277,10 +302,18 @@ impl Network {
         }
     }
 
-    /// Connects a client at once, whatever faults there are. Its messages meet them.
+    /// Connects a client at once, whatever faults there are. Its messages meet them. The connection to
+    /// a stopped node breaks a moment later, so that time passes for a client that keeps trying.
     #[cfg(all(unix, feature = "testing-data"))]
     pub(super) fn attach(self: &Arc<Network>, host: HostId, node: usize) -> SimulatedStream {
-        let link = self.with(|state, now| state.add_link(host, node, now));
+        let link = self.with(|state, now| {
+            let link = state.add_link(host, node, now);
+            if state.nodes[node].reach == Reach::Stopped {
+                state.links.entry(link).and_modify(|link| link.drops_requests = true);
+                state.schedule(now + Duration::from_millis(1), Event::Close { link });
+            }
+            link
+        });
         SimulatedStream { network: Arc::clone(self), link }
     }
 }
@@ -339,7 +372,15 @@ impl State {
         requests.map(|(number, _)| *number)
     }
 
-    fn draw_delay(&mut self, message: Message) -> Duration {
+    fn draw_delay(&mut self, link: Option<LinkId>, message: Message) -> Duration {
+        for route in link.map(Route::Link).into_iter().chain([Route::Host(message.host)]) {
+            if let Some(&(direction, delay)) = self.aimed.get(&route)
+                && direction == message.direction
+            {
+                self.aimed.remove(&route);
+                return delay;
+            }
+        }
         self.delay.as_mut().map_or(Duration::ZERO, |delay| delay(message))
     }
 
@@ -388,7 +429,8 @@ impl State {
 
     fn send_request(&mut self, id: LinkId, now: Duration, request: Option<&[u8]>) -> bool {
         let Some(&Link { host, node, .. }) = self.links.get(&id) else { return false };
-        let delay = self.draw_delay(Message { host, node, direction: Direction::Request });
+        let delay =
+            self.draw_delay(Some(id), Message { host, node, direction: Direction::Request });
         let Some(link) = self.links.get_mut(&id) else { return false };
         link.last_request = link.last_request.max(now + delay + link.extra_delay);
         let at = link.last_request;
@@ -494,7 +536,15 @@ impl State {
             // Earlier changes are not those of this client.
             process.take_changes();
         }
+        if self.tap.is_some() {
+            process.watch_ttls();
+        }
         process.receive(at, connection, bytes);
+        if let Some(tap) = &mut self.tap {
+            for event in process.take_ttl_events() {
+                tap(host, link, Traffic::Ttl { node, event });
+            }
+        }
         if let Some(writes) = &mut self.writes {
             let offset = process.offset();
             let write = |change| Write { host, node, at, request, offset, change };
@@ -533,7 +583,8 @@ impl State {
             self.servers[server].take_output(connection, &mut bytes);
             let Some(&id) = self.by_connection.get(&(server, connection)) else { continue };
             let Some(&Link { host, node, .. }) = self.links.get(&id) else { continue };
-            let delay = self.draw_delay(Message { host, node, direction: Direction::Reply });
+            let delay =
+                self.draw_delay(Some(id), Message { host, node, direction: Direction::Reply });
             let Some(link) = self.links.get_mut(&id).filter(|link| !link.drops_replies) else {
                 continue;
             };
@@ -722,7 +773,7 @@ impl Link {
 /// The client's side of a connection.
 pub(crate) struct SimulatedStream {
     network: Arc<Network>,
-    link: LinkId,
+    pub(super) link: LinkId,
 }
 
 impl std::fmt::Debug for SimulatedStream {

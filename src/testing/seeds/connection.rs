@@ -12,6 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::timeout;
 
 use super::data::HOST_OF_TEST;
+use super::fault::DATA_SERVER;
 use super::processes::Instance;
 use super::run::Run;
 use crate::testing::SimulatedStream;
@@ -76,7 +77,7 @@ impl AsyncWrite for DataStream {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         if let Some(process) = self.process {
-            self.run.note_request_for_data(process);
+            self.run.note_request(process, DATA_SERVER, self.stream.link);
         }
         self.stream.poll_write(bytes)
     }

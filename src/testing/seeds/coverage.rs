@@ -4,9 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::Seeds;
+use super::difference::Difference;
+use super::draw::{LONGEST_TTL_MS, Lock};
 use super::fault::{FaultKind, Seconds};
+use super::keys::KeyCount;
 use super::run::Outcome;
+use super::texts::shown;
 use crate::protocol::Config;
+
+/// A pass names so many keys.
+const MOST_KEYS: usize = 5;
 
 /// What happened in the runs with faults of a test that has passed. Its text also says what was assumed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,7 +31,16 @@ pub struct Coverage {
     drift_ppm: i32,
     has_long_pauses: bool,
     may_lose_data: bool,
+    has_unguarded_data_loss: bool,
     data_requests: u64,
+    node_requests: u64,
+    uses_client: bool,
+    /// The keys with a TTL, if they stand for the lock.
+    keys: BTreeMap<String, KeyCount>,
+    longest_ttl_ms: u64,
+    pub(super) has_seeded_clocks: bool,
+    /// A seed that ran differently when it was repeated.
+    pub(super) difference: Option<(u64, Difference)>,
     has_data_server: bool,
     has_url: bool,
     has_plain_tasks: bool,
@@ -44,13 +60,28 @@ impl Coverage {
             },
             has_long_pauses: seeds.long_pauses,
             may_lose_data: seeds.may_lose_data(config),
+            has_unguarded_data_loss: seeds.unguarded_data_loss,
             ..Coverage::default()
         }
     }
 
     pub(super) fn add(&mut self, run: &Outcome) {
         self.seeds += 1;
-        self.seeds_without_lease += u64::from(run.grants.is_empty());
+        let has_keys = run.lock == Lock::Other && !run.keys.is_empty();
+        self.seeds_without_lease += u64::from(run.grants.is_empty() && !has_keys);
+        if has_keys {
+            for (name, count) in &run.keys {
+                let sum = self.keys.entry(name.clone()).or_default();
+                sum.stored += count.stored;
+                sum.expired += count.expired;
+            }
+            self.longest_ttl_ms =
+                run.ttls.iter().map(|it| it.ttl_ms).fold(self.longest_ttl_ms, u64::max);
+        }
+        self.uses_client |= run.uses_client;
+        self.has_seeded_clocks = run.has_seeded_clocks;
+        self.node_requests += run.node_requests as u64;
+        self.may_lose_data &= run.node_requests == 0 || self.has_unguarded_data_loss;
         self.most_processes = self.most_processes.max(run.processes);
         self.virtual_ms += run.end_ms;
         self.requests += run.requests.len() as u64;
@@ -67,10 +98,40 @@ impl Coverage {
         }
     }
 
+    pub(super) fn has_lock(&self) -> bool {
+        self.leases > 0 || self.has_other_lock()
+    }
+
+    fn has_other_lock(&self) -> bool {
+        !self.uses_client && !self.keys.is_empty()
+    }
+
+    fn uses_nodes(&self) -> bool {
+        !self.has_other_lock() || self.node_requests > 0
+    }
+
+    /// Why the same seeds may not pass next time.
+    pub(super) fn warning(&self) -> Option<String> {
+        let (seed, difference) = self.difference.as_ref()?;
+        Some(format!(
+            "the test is non-deterministic: seed {seed} passed twice, but its runs differ.\n{difference}"
+        ))
+    }
+
     /// What a reader of a bare "ok" would wrongly take as tested, each with a remedy.
     pub(super) fn gaps(&self) -> Vec<String> {
         let mut gaps = Vec::new();
-        if self.lost_leases == 0 {
+        if self.has_other_lock() {
+            let kept = self.keys.iter().filter(|(_, count)| count.expired == 0);
+            let mut names = Vec::from_iter(kept.take(MOST_KEYS + 1).map(|(name, _)| shown(name)));
+            names.iter_mut().skip(MOST_KEYS).for_each(|name| *name = "and more".to_owned());
+            if !names.is_empty() {
+                gaps.push(format!(
+                    "the loss of {}, because no such key expired in any seed; for a lock, run more seeds or shorten its TTL",
+                    names.join(", ")
+                ));
+            }
+        } else if self.lost_leases == 0 {
             let can_be_paused = self.never_paused.len() < self.most_processes
                 && !self.left_out.contains(&FaultKind::Pause);
             let setting = if !self.has_long_pauses && can_be_paused {
@@ -108,7 +169,7 @@ impl Coverage {
         self.seeds
     }
 
-    /// Returns how often a lock was acquired.
+    /// Returns how often a lock was acquired through [`Process::client`](super::Process::client).
     pub fn leases(&self) -> u64 {
         self.leases
     }
@@ -116,6 +177,12 @@ impl Coverage {
     /// Returns how many leases were lost. If none was, the code that handles a loss is untested.
     pub fn lost_leases(&self) -> u64 {
         self.lost_leases
+    }
+
+    /// Returns how often a key expired that a process had stored with a TTL, in a test of a lock other
+    /// than Leasehold's.
+    pub fn expired_keys(&self) -> u64 {
+        self.keys.values().map(|count| count.expired).sum()
     }
 
     /// Returns how many faults began while the test was running.
@@ -127,12 +194,28 @@ impl Coverage {
         self.faults.get(&kind).copied().unwrap_or(0)
     }
 
+    /// Those that were stored most often come first.
+    fn write_keys(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let line = |name: &str, keys: &[(&String, &KeyCount)]| {
+            let stored: u64 = keys.iter().map(|(_, count)| count.stored).sum();
+            let expired: u64 = keys.iter().map(|(_, count)| count.expired).sum();
+            format!("{name}: stored with a TTL {stored}, expired {expired}")
+        };
+        let mut keys = Vec::from_iter(&self.keys);
+        keys.sort_by_key(|(_, count)| std::cmp::Reverse(count.stored));
+        let (named, rest) = keys.split_at(keys.len().min(MOST_KEYS));
+        let mut lines = Vec::from_iter(named.iter().map(|key| line(&shown(key.0), &[*key])));
+        lines.extend((!rest.is_empty()).then(|| line(&format!("{} more", rest.len()), rest)));
+        writeln!(f, "Keys:    {}", lines.join("\n         "))
+    }
+
     fn write_faults(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         use FaultKind::{Delay, Drift, Kill, Partition, Pause, Restart};
         let kills = (!self.restartable.is_empty()).then_some(Kill);
         let kinds = [Delay, Partition, Pause, Restart, Drift].into_iter().chain(kills);
         let counts = kinds
             .filter(|kind| !self.left_out.contains(kind))
+            .filter(|kind| self.uses_nodes() || !matches!(kind, Restart | Drift))
             .map(|kind| format!("{} {}", kind.plural(), self.count(kind)));
         writeln!(f, "Faults:  {}", Vec::from_iter(counts).join(", "))?;
         if !self.left_out.is_empty() {
@@ -143,7 +226,7 @@ impl Coverage {
     }
 
     fn assumptions(&self) -> Vec<String> {
-        let drift_ppm = self.drift_ppm;
+        let drift_ppm = if self.uses_nodes() { self.drift_ppm } else { 0 };
         let mut lines = vec![
             format!("no failover, no clock jump, and a drift of at most {drift_ppm} ppm"),
             "a process is paused only where it waits".to_owned(),
@@ -165,12 +248,31 @@ impl Coverage {
             );
         }
         add(!self.has_long_pauses, "no pause outlasts a lease (see `Seeds::long_pauses`)");
-        add(!self.may_lose_data, "no restart loses data (see `Seeds::unguarded_data_loss`)");
+        add(
+            self.uses_nodes() && !self.may_lose_data,
+            "no restart loses data (see `Seeds::unguarded_data_loss`)",
+        );
         add(
             self.has_data_server,
             "the data server never restarts, and its connections never break",
         );
-        add(self.has_url, "the code opens no other socket than that of `Process::redis_url`");
+        let node_urls = if self.node_requests > 0 { " and `node_urls`" } else { "" };
+        add(
+            self.has_url,
+            &format!("the code opens no other socket than that of `Process::redis_url`{node_urls}"),
+        );
+        add(
+            self.has_other_lock(),
+            "the lock is among these keys, and no fault lasts more than three TTLs",
+        );
+        add(
+            self.longest_ttl_ms > LONGEST_TTL_MS,
+            &format!("no fault outlasts a TTL of more than {} minutes", LONGEST_TTL_MS / 60_000),
+        );
+        add(
+            !self.has_seeded_clocks,
+            "the code ignores the wall clock, which was real (see `seed_clocks_and_randomness!`)",
+        );
         lines
     }
 }
@@ -185,12 +287,17 @@ fn processes(numbers: impl Iterator<Item = usize>) -> String {
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Coverage { seeds, nodes, most_processes, requests, leases, lost_leases, .. } = self;
+        let nodes = if self.uses_nodes() { *nodes } else { 0 };
         let time = Seconds(self.virtual_ms);
         writeln!(
             f,
             "Passed:  seeds {seeds}, nodes {nodes}, processes {most_processes}, virtual time {time}"
         )?;
-        writeln!(f, "Locks:   requested {requests}, acquired {leases}, lost {lost_leases}")?;
+        if self.has_other_lock() {
+            self.write_keys(f)?;
+        } else {
+            writeln!(f, "Locks:   requested {requests}, acquired {leases}, lost {lost_leases}")?;
+        }
         if self.has_data_server {
             writeln!(f, "Data:    requests {}", self.data_requests)?;
         }
@@ -202,6 +309,7 @@ impl fmt::Display for Coverage {
         if *most_processes == 1 {
             f.write_str("\nNote:    no second process competed for a lock")?;
         }
+        self.warning().iter().try_for_each(|warning| write!(f, "\nWarning: {warning}"))?;
         self.gaps().iter().try_for_each(|gap| write!(f, "\nNote:    not tested: {gap}"))
     }
 }

@@ -3,77 +3,55 @@
 //! It has a network and random numbers of its own, and starts with the first connection. So the runs of
 //! a test without data do not depend on it.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::time::sleep;
 
+use super::clocks;
 use super::draw::Stream;
+use super::fault::DATA_SERVER;
 use super::processes::Instance;
 use super::run::Run;
 use super::texts::shown;
 use crate::testing::injector::NodeFault;
 use crate::testing::network::{HostId, Traffic};
-use crate::testing::server::Server;
-use crate::testing::{Direction, Message, Nodes};
+use crate::testing::server::{Server, ServerClock};
+use crate::testing::{Message, Nodes};
 
 /// The messages of this host take no time.
 pub(super) const HOST_OF_TEST: HostId = HostId::MAX;
 
 pub(super) struct DataServer {
     pub(super) nodes: Nodes,
-    delays: Arc<Mutex<Delays>>,
-    /// The first thing that the server has refused although real Redis has it.
-    unsupported: Arc<OnceLock<String>>,
-}
-
-#[derive(Default)]
-struct Delays {
-    /// For all messages, during a fault.
-    longest_us: Option<u64>,
-    /// The next message of a host in one direction takes this long.
-    aimed: BTreeMap<HostId, (Direction, Duration)>,
-}
-
-fn lock(delays: &Mutex<Delays>) -> MutexGuard<'_, Delays> {
-    delays.lock().unwrap_or_else(PoisonError::into_inner)
+    /// How long a message takes at most: now, and without a fault.
+    longest_us: Arc<AtomicU64>,
+    calm_us: u64,
 }
 
 impl DataServer {
     fn start(run: &Run) -> DataServer {
-        let server = Server::for_data(run.seed);
+        let mut server = Server::for_data(run.seed);
+        if run.has_seeded_clocks {
+            // However late it starts, `TIME` and `EXPIREAT` must agree with `SystemTime`.
+            *server.clock() =
+                ServerClock::new((clocks::epoch() + run.elapsed()).as_micros() as i64);
+        }
         let nodes = run.spawning(|| Nodes::with_servers(vec![server]));
-        let delays = Arc::<Mutex<Delays>>::default();
-        let (shared, calm_us) = (Arc::clone(&delays), run.calm_us);
-        let mut rng = Stream::DataDelays.of(run.seed);
-        nodes.set_delay(move |Message { host, direction, .. }| {
-            let mut delays = lock(&shared);
-            match delays.aimed.get(&host) {
-                _ if host == HOST_OF_TEST => Duration::ZERO,
-                Some(&(aimed, delay)) if aimed == direction => {
-                    delays.aimed.remove(&host);
-                    delay
-                }
-                Some(_) | None => {
-                    Duration::from_micros(rng.log_between(1, delays.longest_us.unwrap_or(calm_us)))
-                }
-            }
+        let longest_us = Arc::new(AtomicU64::new(run.calm_us));
+        let (longest, mut rng) = (Arc::clone(&longest_us), Stream::DataDelays.of(run.seed));
+        nodes.set_delay(move |Message { host, .. }| match host {
+            HOST_OF_TEST => Duration::ZERO,
+            _ => Duration::from_micros(rng.log_between(1, longest.load(Ordering::Relaxed))),
         });
-        let unsupported = Arc::<OnceLock<String>>::default();
-        let refused = Arc::clone(&unsupported);
-        let (recorder, failed) = (Arc::clone(&run.recorder), Arc::clone(&run.failed));
+        let report = run.traffic_report();
         let tap = move |host: HostId, connection, traffic: Traffic<'_>| {
-            if let Traffic::Unsupported(missing) = &traffic {
-                // A service may turn the error into a status code, and its test would pass for no reason.
-                refused.get_or_init(|| shown(missing));
-                failed.notify_one();
-            } else if host != HOST_OF_TEST {
-                recorder.record_traffic(Instance::process_of(host), connection, traffic);
-            }
+            let process = (host != HOST_OF_TEST).then(|| Instance::process_of(host));
+            report(process, DATA_SERVER, connection, traffic);
         };
         nodes.network.with(|state, _| state.tap = Some(Box::new(tap)));
-        DataServer { nodes, delays, unsupported }
+        DataServer { nodes, longest_us, calm_us: run.calm_us }
     }
 
     /// Begins or ends a delay, or a partition of `instance`. Other faults could lose data.
@@ -81,7 +59,8 @@ impl DataServer {
         let host = self.nodes.host(instance.data_host(), 0);
         match fault {
             NodeFault::Delay { longest_ms } => {
-                lock(&self.delays).longest_us = is_on.then_some(longest_ms.max(1) * 1_000);
+                let longest_us = if is_on { longest_ms.max(1) * 1_000 } else { self.calm_us };
+                self.longest_us.store(longest_us, Ordering::Relaxed);
             }
             NodeFault::Partition(Some(_)) if is_on => host.separate(0),
             NodeFault::Partition(Some(_)) => host.rejoin(0),
@@ -91,11 +70,6 @@ impl DataServer {
         }
     }
 
-    /// Lets the next message of `instance` in this direction take `delay`.
-    pub(super) fn delay_next(&self, instance: &Instance, direction: Direction, delay: Duration) {
-        lock(&self.delays).aimed.insert(instance.data_host(), (direction, delay));
-    }
-
     /// Waits until the requests that are now under way have run.
     pub(super) async fn caught_up(&self) {
         let network = &self.nodes.network;
@@ -103,10 +77,6 @@ impl DataServer {
         while network.with(|state, _| state.requests_in_transit().any(|number| number <= last)) {
             sleep(Duration::from_millis(10)).await;
         }
-    }
-
-    pub(super) fn unsupported(&self) -> Option<String> {
-        self.unsupported.get().cloned()
     }
 
     pub(super) fn digest(&self) -> u64 {
@@ -119,13 +89,20 @@ impl Run {
         self.data.get_or_init(|| DataServer::start(self))
     }
 
-    /// A process is about to send a request, at which a fault may be aimed.
-    #[cfg(feature = "testing-data")]
-    pub(super) fn note_request_for_data(self: &Arc<Run>, process: usize) {
-        let mut state = self.state();
-        let trigger = super::fault::Trigger::Data(state.data_requests);
-        state.data_requests += 1;
-        drop(state);
-        self.trigger(trigger, process);
+    /// Takes what happens on a connection, with its process, its server and its number.
+    pub(super) fn traffic_report(&self) -> impl Fn(Option<usize>, usize, u64, Traffic<'_>) + use<> {
+        let (recorder, failed) = (Arc::clone(&self.recorder), Arc::clone(&self.failed));
+        let unsupported = Arc::clone(&self.unsupported);
+        move |process, server, connection, traffic| {
+            if let Traffic::Unsupported(missing) = &traffic {
+                // A service may turn the error into a status code, and its test would pass for no reason.
+                unsupported.get_or_init(|| (server, shown(missing)));
+                failed.notify_one();
+            } else if let Traffic::Ttl { event, .. } = &traffic {
+                recorder.record_ttl(process, server, event);
+            } else if let Some(process) = process {
+                recorder.record_traffic(process, server, connection, traffic);
+            }
+        }
     }
 }

@@ -18,6 +18,18 @@ const MAX_KILLS: u64 = 2;
 /// More than a client needs to connect again.
 const RECONNECT_MS: u64 = 5_000;
 
+/// Faults are sized by no longer TTL of a key. A service that polls would take too long to wait them out.
+pub(super) const LONGEST_TTL_MS: u64 = 600_000;
+
+/// The lock at which faults are aimed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Lock {
+    /// That of `Process::client`.
+    Client,
+    /// Any key that a process stores with a TTL.
+    Other,
+}
+
 /// Each use of a seed has its own numbers, so that drawing more for one does not change the others.
 pub(super) enum Stream {
     Faults,
@@ -26,6 +38,7 @@ pub(super) enum Stream {
     DataDelays,
     #[cfg(all(unix, feature = "testing-data"))]
     Clients,
+    System = 5,
 }
 
 impl Stream {
@@ -34,14 +47,22 @@ impl Stream {
     }
 }
 
-pub(super) fn faults(seed: u64, seeds: &Seeds, config: &Config, calm: &Outcome) -> Vec<Fault> {
-    if calm.grants.is_empty() {
+pub(super) fn faults(
+    seed: u64,
+    seeds: &Seeds,
+    config: &Config,
+    lock: Lock,
+    calm: &Outcome,
+) -> Vec<Fault> {
+    let grants = grants(lock, calm);
+    if grants.is_empty() {
         return Vec::new();
     }
-    let mut draw = Draw { rng: Stream::Faults.of(seed), seeds, config, calm };
+    let sent = calm.data_requests + calm.node_requests;
+    let mut draw = Draw { rng: Stream::Faults.of(seed), seeds, config, lock, calm, grants, sent };
     let count = draw.rng.between(1, MAX_FAULTS);
     let mut faults: Vec<Fault> = (0..count).map(|_| draw.fault()).collect();
-    if seeds.drift_ppm() > 0 && draw.rng.percent(30) {
+    if lock == Lock::Client && seeds.drift_ppm() > 0 && draw.rng.percent(30) {
         faults.push(draw.client_drift());
     }
     // Last, so that a seed has the same faults above with and without data.
@@ -51,7 +72,11 @@ pub(super) fn faults(seed: u64, seeds: &Seeds, config: &Config, calm: &Outcome) 
                 fault.nodes.push(DATA_SERVER);
             }
         }
-        for _ in 0..draw.rng.between(0, MAX_FAULTS_AT_DATA) {
+    }
+    if sent > 0 {
+        // The requests of another lock are among them.
+        let least = u64::from(lock == Lock::Other);
+        for _ in 0..least + draw.rng.between(0, MAX_FAULTS_AT_DATA) {
             faults.extend(draw.faults_at_data());
         }
     }
@@ -60,20 +85,58 @@ pub(super) fn faults(seed: u64, seeds: &Seeds, config: &Config, calm: &Outcome) 
             faults.push(draw.kill());
         }
     }
+    if lock == Lock::Other && calm.node_requests == 0 {
+        faults.iter_mut().for_each(move_to_data_server);
+    }
+    if lock == Lock::Other && !seeds.long_pauses {
+        // A run learns of a TTL only when its request arrives, and a pause may begin before that.
+        let harmless_ms = calm.ttls.iter().map(|it| it.ttl_ms / 4).min().unwrap_or(0);
+        for pause in faults.iter_mut().filter(|fault| fault.kind == Kind::Pause) {
+            pause.lasts_ms = pause.lasts_ms.min(harmless_ms);
+        }
+    }
     // After the draw, so that a seed keeps its other faults when one kind is switched off.
     faults.retain(|fault| !seeds.left_out.contains(&fault.kind.class()));
     if seeds.left_out.contains(&FaultKind::SlowData) {
-        faults.retain(|fault| !matches!(fault.kind, Kind::SlowData(_)));
+        faults.retain(|fault| {
+            !matches!(fault.kind, Kind::SlowData(_)) && fault.nodes != [DATA_SERVER]
+        });
         faults.iter_mut().for_each(|fault| fault.nodes.retain(|node| *node != DATA_SERVER));
     }
     faults
+}
+
+/// When the leases of the run without faults began. For another lock, a renewal counts too.
+fn grants(lock: Lock, calm: &Outcome) -> Vec<(Trigger, Moment)> {
+    if lock == Lock::Client {
+        return (0..).map(Trigger::Grant).zip(calm.grants.iter().copied()).collect();
+    }
+    let has_short_ttl = calm.ttls.iter().any(|it| it.ttl_ms <= LONGEST_TTL_MS);
+    let all = (0..).map(Trigger::Ttl).zip(calm.ttls.iter().copied());
+    all.filter(|(_, it)| it.ttl_ms <= LONGEST_TTL_MS || !has_short_ttl)
+        .map(|(trigger, it)| (trigger, Moment { ttl_ms: it.ttl_ms.min(LONGEST_TTL_MS), ..it }))
+        .collect()
+}
+
+/// A fault of nodes that nobody uses would be counted, and test nothing.
+fn move_to_data_server(fault: &mut Fault) {
+    fault.kind = match fault.kind {
+        Kind::Partition | Kind::Isolation | Kind::Restart { .. } => Kind::Partition,
+        Kind::Delay { .. } | Kind::NodeDrift { .. } => Kind::Delay { longest_ms: fault.lasts_ms },
+        Kind::SlowData(_) | Kind::Pause | Kind::ClientDrift { .. } | Kind::Kill => return,
+    };
+    fault.nodes = vec![DATA_SERVER];
 }
 
 struct Draw<'a> {
     rng: Rng,
     seeds: &'a Seeds,
     config: &'a Config,
+    lock: Lock,
     calm: &'a Outcome,
+    grants: Vec<(Trigger, Moment)>,
+    /// How many requests a [`Trigger::Data`] can mean.
+    sent: usize,
 }
 
 impl Draw<'_> {
@@ -94,13 +157,12 @@ impl Draw<'_> {
     /// Holds a process up at one request for data, however short its work is. If it cannot renew
     /// meanwhile, it loses its lease between two requests.
     fn faults_at_data(&mut self) -> Vec<Fault> {
-        let grant = self.index(self.calm.grants.len());
-        let ttl_ms = self.calm.grants[grant].ttl_ms;
+        let (_, Moment { ttl_ms, .. }) = self.grant();
         let lasts_ms = self.length_ms(ttl_ms);
         let [request, reply] = [Direction::Request, Direction::Reply].map(Kind::SlowData);
         let fault = Fault {
             kind: self.rng.pick(&[request, request, reply, Kind::Pause]),
-            trigger: Trigger::Data(self.index(self.calm.data_requests)),
+            trigger: Trigger::Data(self.index(self.sent)),
             after_ms: 0,
             lasts_ms,
             process: None,
@@ -127,10 +189,10 @@ impl Draw<'_> {
             nodes: Vec::new(),
             may_cost_ms: self.cost_ms(lasts_ms, ttl_ms),
         };
-        if self.calm.data_requests == 0 || self.rng.percent(50) {
+        if self.sent == 0 || self.rng.percent(50) {
             return fault;
         }
-        let trigger = Trigger::Data(self.index(self.calm.data_requests));
+        let trigger = Trigger::Data(self.index(self.sent));
         Fault { trigger, after_ms: 0, process: None, ..fault }
     }
 
@@ -160,10 +222,14 @@ impl Draw<'_> {
         }
     }
 
+    fn grant(&mut self) -> (Trigger, Moment) {
+        let number = self.index(self.grants.len());
+        self.grants[number]
+    }
+
     fn trigger(&mut self) -> (Trigger, Moment) {
-        if self.rng.percent(75) {
-            let number = self.index(self.calm.grants.len());
-            (Trigger::Grant(number), self.calm.grants[number])
+        if self.lock == Lock::Other || self.rng.percent(75) {
+            self.grant()
         } else {
             let number = self.index(self.calm.requests.len());
             (Trigger::Request(number), self.calm.requests[number])
@@ -171,7 +237,7 @@ impl Draw<'_> {
     }
 
     fn countdown_ms(&mut self, from_ms: u64) -> u64 {
-        let next_grant = self.calm.grants.iter().find(|grant| grant.at_ms > from_ms);
+        let next_grant = self.grants.iter().map(|(_, it)| it).find(|grant| grant.at_ms > from_ms);
         let gap_ms = next_grant.map_or(self.calm.end_ms, |grant| grant.at_ms) - from_ms;
         match self.rng.between(0, 4) {
             // For short work that is followed by a long rest.
@@ -188,7 +254,12 @@ impl Draw<'_> {
             3 => Kind::Isolation,
             4..=6 => Kind::Pause,
             7 | 8 => {
-                let loses_data = self.rng.percent(50) && self.seeds.may_lose_data(self.config);
+                // Other clients of the nodes have no restart guard.
+                let may_lose_data = match self.calm.node_requests {
+                    0 => self.seeds.may_lose_data(self.config),
+                    _ => self.seeds.unguarded_data_loss,
+                };
+                let loses_data = self.rng.percent(50) && may_lose_data;
                 Kind::Restart { keeps_data: !loses_data }
             }
             9 if self.seeds.drift_ppm() > 0 => Kind::NodeDrift { ppm: self.drift_ppm() },

@@ -4,9 +4,11 @@ use std::fmt;
 use std::time::Duration;
 
 use super::SEED_VARIABLE;
-use super::fault::{Injected, Seconds};
+use super::difference::Difference;
+use super::fault::{DATA_SERVER, Injected, Seconds};
 use super::history::History;
 use super::tasks::{MAX_POLLS_PER_INSTANT, Owner};
+use super::texts::is_id;
 use super::waits::Wait;
 
 const NO_SOCKETS: &str = "\nA seeded test has no sockets. For Redis, give your code the URL from `Process::redis_url` or a connection from `Process::redis`, with the feature `testing-data`.";
@@ -22,7 +24,8 @@ pub(super) enum Problem {
     Error { owner: Owner, message: String },
     #[error(
         "the test did not end\n{}\
-         Look for a deadlock, abort tasks that run forever, or raise `Seeds::time_limit`.",
+         Look for a deadlock, abort tasks that run forever, or raise `Seeds::time_limit`.\n\
+         The run may also wait for a real clock, or for a timer that is not tokio's, such as `futures_timer`.",
         lines(.0)
     )]
     Endless(Vec<Wait>),
@@ -48,11 +51,17 @@ pub(super) enum Problem {
     )]
     Thread,
     #[error(
-        "the simulated data server lacks {0}\n\
+        "the simulated {} lacks {missing}\n\
          Your code would get an error that real Redis does not give, so what follows is not tested. \
-         Check the spelling, use another command, or leave this part out of the test."
+         Check the spelling, use another command, or leave this part out of the test.",
+        if *.server == DATA_SERVER { "data server" } else { "node" }
     )]
-    Unsupported(String),
+    Unsupported { server: usize, missing: String },
+    #[error(
+        "`Client::connect` would read a real clock, which does not follow the seed\n\
+         Give your code `process.client()` in its place."
+    )]
+    RealClient,
     #[error(
         "the socket of `Process::redis_url` failed: {0}\n\
          TMPDIR must be a writable directory with a short path, and `ulimit -n` must allow two files \
@@ -90,6 +99,16 @@ impl Problem {
         matches!(self, Problem::Endless(_) | Problem::Deadlock(_) | Problem::BusyLoop)
     }
 
+    /// Whether both come from the same place, whatever their messages are.
+    pub(super) fn has_source_of(&self, other: &Problem) -> bool {
+        match (self, other) {
+            (Problem::Panic { place, .. }, Problem::Panic { place: other, .. }) => place == other,
+            (Problem::Error { owner, .. }, Problem::Error { owner: other, .. }) => owner == other,
+            (Problem::Deadlock(waits), Problem::Deadlock(others)) => waits.len() == others.len(),
+            _ => false,
+        }
+    }
+
     /// Whether it is the same failure. With fewer faults, the numbers in its message may differ.
     pub(super) fn is_like(&self, other: &Problem) -> bool {
         match (self, other) {
@@ -109,10 +128,10 @@ impl Problem {
     }
 }
 
-/// The words without digits.
+/// The words that are neither numbers nor parts of an id.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|it: char| !it.is_alphanumeric());
-    words.filter(|word| !word.is_empty() && !word.contains(char::is_numeric))
+    words.filter(|word| !word.is_empty() && !is_id(word))
 }
 
 #[derive(Debug)]
@@ -131,7 +150,10 @@ pub(super) struct FailedRun {
     /// How many faults the seed had before they were reduced.
     pub(super) injected: usize,
     pub(super) history: History,
+    /// Whether the seed failed in this way each time.
     pub(super) is_repeatable: bool,
+    pub(super) is_reduced: bool,
+    pub(super) difference: Option<Difference>,
 }
 
 impl fmt::Display for Failure {
@@ -141,7 +163,10 @@ impl fmt::Display for Failure {
             Failure::Failed(run) => write!(f, "{run}"),
             Failure::Blocked { seed, limit, history } => {
                 writeln!(f, "Seed {seed} blocked its thread for {limit:?} of real time.")?;
-                writeln!(f, "Look for a blocking call, or a loop that never waits.")?;
+                writeln!(
+                    f,
+                    "Look for a blocking call, or a loop that never waits, such as one that polls a seeded clock."
+                )?;
                 write!(f, "{history}\n{}", how_to_replay(*seed))
             }
         }
@@ -150,26 +175,31 @@ impl fmt::Display for Failure {
 
 impl fmt::Display for FailedRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let FailedRun { seed, problem, at_ms, faults, injected, history, is_repeatable } = self;
+        let FailedRun { seed, problem, at_ms, faults, injected, history, .. } = self;
         writeln!(f, "Seed {seed} failed at {}: {problem}\n", Seconds(*at_ms))?;
         if faults.is_empty() {
             writeln!(f, "It fails without any fault.")?;
-        } else if *is_repeatable {
+        } else if self.is_reduced {
             writeln!(f, "Faults that it needs ({} of {injected}):", faults.len())?;
         } else {
             writeln!(f, "Faults in this run:")?;
         }
         faults.iter().try_for_each(|fault| writeln!(f, "  {fault}"))?;
         writeln!(f, "{history}")?;
-        if *is_repeatable {
-            return f.write_str(&how_to_replay(*seed));
+        match &self.difference {
+            None => {}
+            Some(difference) if self.is_repeatable => {
+                writeln!(f, "This seed failed each time, but its runs differ.\n{difference}\n")?;
+            }
+            Some(difference) => {
+                return write!(
+                    f,
+                    "Warning: the test is non-deterministic. This run did fail, but its seed ended \
+                     differently when it was repeated.\n{difference}"
+                );
+            }
         }
-        f.write_str(
-            "Warning: the test is non-deterministic. This run did fail, but its seed ran differently \
-             when it was repeated.\n\
-             Look for `select!` without `biased`, the order of a `HashMap`, the real clock, other \
-             random numbers than `Sim::random`, and state that outlives a run.",
-        )
+        f.write_str(&how_to_replay(*seed))
     }
 }
 

@@ -51,8 +51,11 @@ pub(super) enum Trigger {
     Request(usize),
     /// A process gets a lock. The number counts the earlier grants.
     Grant(usize),
-    /// A process sends a request for data. The number counts the earlier ones of all processes.
+    /// A process sends a request for data, or to the URL of a node. The number counts the earlier ones
+    /// of all processes.
     Data(usize),
+    /// A process gives a key a TTL. The number counts how often that has happened.
+    Ttl(usize),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +63,7 @@ pub(super) enum Kind {
     Delay {
         longest_ms: u64,
     },
-    /// One request for data takes long, or its reply.
+    /// The request of a [`Trigger::Data`] takes long, or its reply.
     SlowData(Direction),
     /// Between one process and the nodes.
     Partition,
@@ -150,7 +153,11 @@ impl fmt::Display for Injected {
             self.nodes.iter().filter(|node| **node != DATA_SERVER).map(usize::to_string).collect();
         let plural = if numbers.len() == 1 { "" } else { "s" };
         let data = if self.nodes.contains(&DATA_SERVER) { " and the data server" } else { "" };
-        let nodes = format!("node{plural} {}{data}", numbers.join(", "));
+        let nodes = if numbers.is_empty() {
+            "the data server".to_owned()
+        } else {
+            format!("node{plural} {}{data}", numbers.join(", "))
+        };
         let rate =
             |ppm: i32| format!("{} ppm {}", ppm.abs(), if ppm < 0 { "slow" } else { "fast" });
         write!(f, "at {}: ", Seconds(self.at_ms))?;
@@ -159,10 +166,10 @@ impl fmt::Display for Injected {
                 write!(f, "messages of {nodes} take up to {}, for {lasts}", Seconds(longest_ms))
             }
             Kind::SlowData(Direction::Request) => {
-                write!(f, "a request of process {process} takes {lasts} to reach the data server")
+                write!(f, "a request of process {process} takes {lasts} to reach {nodes}")
             }
             Kind::SlowData(Direction::Reply) => {
-                write!(f, "a reply of the data server takes {lasts} to reach process {process}")
+                write!(f, "a reply of {nodes} takes {lasts} to reach process {process}")
             }
             Kind::Partition => write!(f, "process {process} is cut off from {nodes} for {lasts}"),
             Kind::Isolation => write!(f, "all processes are cut off from {nodes} for {lasts}"),

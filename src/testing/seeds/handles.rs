@@ -3,6 +3,7 @@
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 #[cfg(feature = "testing-data")]
@@ -179,6 +180,7 @@ impl Process {
     /// Returns its client. If a task that is not of this process acquires a lock with it, the process
     /// is not paused any more.
     pub fn client(&self) -> &Client {
+        self.run.recorder.uses_client.store(true, Ordering::Relaxed);
         &self.client
     }
 
@@ -196,7 +198,16 @@ impl Process {
     /// Needs the feature `testing-data`.
     #[cfg(all(unix, feature = "testing-data"))]
     pub fn redis_url(&self) -> String {
-        self.run.url_of_data(&self.instance)
+        self.run.url(&self.instance, super::fault::DATA_SERVER)
+    }
+
+    /// Returns a URL of each [node](super::Seeds::nodes), for a Redlock other than Leasehold's. They
+    /// are like [that of the data server](Self::redis_url), but a restart breaks their connections.
+    ///
+    /// Needs the feature `testing-data`.
+    #[cfg(all(unix, feature = "testing-data"))]
+    pub fn node_urls(&self) -> Vec<String> {
+        (0..self.run.nodes.len()).map(|node| self.run.url(&self.instance, node)).collect()
     }
 
     /// Opens a new connection to the data server: a simulated Redis server beside the nodes of the lock,

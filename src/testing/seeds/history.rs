@@ -2,15 +2,18 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
 
-use super::fault::Seconds;
+use super::fault::{DATA_SERVER, Seconds};
+use super::keys::Keys;
 use super::texts::{commands, replies, shown};
 use crate::Loss;
 use crate::key::Key;
 use crate::testing::network::{self, Traffic};
+use crate::testing::server::TtlEvent;
 
 /// With its heading, the history has 20 lines.
 const MOST_EVENTS: usize = 19;
@@ -24,6 +27,9 @@ const SYMPTOMS_KEPT: usize = 3;
 
 /// Without a fault, no reply comes later after its request: 2 ms each way, and a timer's rounding.
 const USUAL_ROUND_TRIP_MS: u64 = 5;
+
+/// Runs are compared step by step up to this number, and then only as a whole.
+const MOST_STEPS: usize = 10_000;
 
 /// Why a process releases a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +51,11 @@ pub(super) enum Event {
     DropsWork(Key),
     Releases(Key, Release),
     HandsOver(Key),
+    /// A server has found that a key of the process has expired.
+    Expired {
+        key: String,
+        server: usize,
+    },
     IsKilled,
     StartsAgain,
     /// A request reaches the data server, which may be long after it was sent. A reply that follows
@@ -75,17 +86,45 @@ impl Event {
     }
 }
 
-/// The commands that a process has sent to the data server at once.
+/// The commands that a process has sent to a server at once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Request {
+    server: usize,
     number: u64,
     sent_ms: u64,
     bytes: Arc<[u8]>,
 }
 
 impl Request {
+    fn shown(&self) -> String {
+        shown(&commands(&self.bytes)) + &on(self.server)
+    }
+
     fn is_overdue(&self, at_ms: u64) -> bool {
         at_ms - self.sent_ms > USUAL_ROUND_TRIP_MS
+    }
+}
+
+/// Names a node. The data server goes without saying.
+fn on(server: usize) -> String {
+    if server == DATA_SERVER { String::new() } else { format!(" on node {server}") }
+}
+
+/// Something that a process has done, for the comparison of two runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Step {
+    pub(super) at_ms: u64,
+    pub(super) process: usize,
+    event: Event,
+}
+
+impl Step {
+    /// A request is given in full, and is not yet fit to be [shown].
+    pub(super) fn text(&self) -> String {
+        let Event::Runs { request, .. } = &self.event else {
+            return describe(&self.event, self.at_ms);
+        };
+        format!("sends {}{}", commands(&request.bytes), on(request.server))
     }
 }
 
@@ -152,11 +191,18 @@ struct Unanswered {
 #[derive(Default)]
 struct Recorded {
     history: History,
-    /// By the number of the request.
-    unanswered: BTreeMap<u64, Unanswered>,
+    steps: Vec<Step>,
+    /// By the server and the number of the request.
+    unanswered: BTreeMap<(usize, u64), Unanswered>,
 }
 
 impl Recorded {
+    fn add_step(&mut self, at_ms: u64, process: usize, event: Event) {
+        if self.steps.len() < MOST_STEPS {
+            self.steps.push(Step { at_ms, process, event });
+        }
+    }
+
     /// The timer of a Redis client is hidden from the simulation. All that shows of a timeout is that
     /// the process does something else before the reply has come.
     fn note_missing_replies(&mut self, now_ms: u64, process: usize) {
@@ -175,10 +221,10 @@ impl Recorded {
 
     /// Takes the requests on a connection up to the one with the number `last`, as one request. Those
     /// behind a blocking command are answered together with it.
-    fn take_answered(&mut self, connection: u64, last: u64) -> Option<Request> {
+    fn take_answered(&mut self, server: usize, connection: u64, last: u64) -> Option<Request> {
         let mut answered: Option<Request> = None;
-        self.unanswered.retain(|&number, open| {
-            let is_answered = open.connection == connection && number <= last;
+        self.unanswered.retain(|&(to, number), open| {
+            let is_answered = to == server && open.connection == connection && number <= last;
             match &mut answered {
                 _ if !is_answered => {}
                 None => answered = Some(open.request.clone()),
@@ -195,11 +241,27 @@ impl Recorded {
 pub(super) struct Recorder {
     started: Instant,
     recorded: Mutex<Recorded>,
+    keys: Mutex<Keys>,
+    /// Whether `Process::client` was called. Keys with a TTL are then no leases.
+    pub(super) uses_client: AtomicBool,
 }
 
 impl Recorder {
     pub(super) fn new(started: Instant) -> Recorder {
-        Recorder { started, recorded: Mutex::default() }
+        Recorder {
+            started,
+            recorded: Mutex::default(),
+            keys: Mutex::default(),
+            uses_client: AtomicBool::new(false),
+        }
+    }
+
+    pub(super) fn keys(&self) -> MutexGuard<'_, Keys> {
+        self.keys.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn take_steps(&self) -> Vec<Step> {
+        std::mem::take(&mut self.lock().steps)
     }
 
     fn lock(&self) -> MutexGuard<'_, Recorded> {
@@ -221,7 +283,16 @@ impl Recorder {
         } else if matches!(event, Event::Asks(_) | Event::Releases(..)) {
             recorded.note_missing_replies(now_ms, process);
         }
+        recorded.add_step(now_ms, process, event.clone());
         recorded.history.add(now_ms, process, event);
+    }
+
+    pub(super) fn record_ttl(&self, process: Option<usize>, server: usize, event: &TtlEvent) {
+        let owner = self.keys().note(self.now_ms(), process, server, event);
+        if let Some(owner) = owner.filter(|_| !self.uses_client.load(Ordering::Relaxed)) {
+            let key = shown(&String::from_utf8_lossy(&event.key));
+            self.record(owner, Event::Expired { key, server });
+        }
     }
 
     /// The main task of a process has returned, or is about to fail the test.
@@ -229,26 +300,40 @@ impl Recorder {
         self.lock().note_missing_replies(self.now_ms(), process);
     }
 
-    pub(super) fn record_traffic(&self, process: usize, connection: u64, traffic: Traffic<'_>) {
+    pub(super) fn record_traffic(
+        &self,
+        process: usize,
+        server: usize,
+        connection: u64,
+        traffic: Traffic<'_>,
+    ) {
         let (mut recorded, now_ms) = (self.lock(), self.now_ms());
         match traffic {
             Traffic::Sent { number, bytes } => {
                 recorded.note_missing_replies(now_ms, process);
-                let request = Request { number, sent_ms: now_ms, bytes: bytes.into() };
+                let request = Request { server, number, sent_ms: now_ms, bytes: bytes.into() };
+                recorded.add_step(
+                    now_ms,
+                    process,
+                    Event::Runs { request: request.clone(), reply: None },
+                );
                 let open = Unanswered { process, connection, request, is_reported: false };
-                recorded.unanswered.insert(number, open);
+                recorded.unanswered.insert((server, number), open);
             }
             Traffic::Arrived { number } => {
-                if let Some(Unanswered { request, .. }) = recorded.unanswered.get(&number) {
+                if let Some(Unanswered { request, .. }) = recorded.unanswered.get(&(server, number))
+                {
                     let event = Event::Runs { request: request.clone(), reply: None };
                     recorded.history.add(now_ms, process, event);
                 }
             }
-            Traffic::Read { after, bytes } => match recorded.take_answered(connection, after) {
-                Some(request) => recorded.history.add_reply(now_ms, process, request, bytes),
-                None => recorded.history.add(now_ms, process, Event::Message(bytes)),
-            },
-            Traffic::Unsupported(_) => {}
+            Traffic::Read { after, bytes } => {
+                match recorded.take_answered(server, connection, after) {
+                    Some(request) => recorded.history.add_reply(now_ms, process, request, bytes),
+                    None => recorded.history.add(now_ms, process, Event::Message(bytes)),
+                }
+            }
+            Traffic::Unsupported(_) | Traffic::Ttl { .. } => {}
         }
     }
 }
@@ -288,10 +373,13 @@ fn describe(event: &Event, at_ms: u64) -> String {
             format!("releases the lock {}: {why}", name(key))
         }
         Event::HandsOver(key) => format!("hands over the lock {}", name(key)),
+        Event::Expired { key, server } => {
+            format!("had set the TTL of {key}, which has EXPIRED by now{}", on(*server))
+        }
         Event::IsKilled => "IS KILLED".to_owned(),
         Event::StartsAgain => "starts again".to_owned(),
         Event::Runs { request, reply } => {
-            let runs = format!("runs {}", commands(&request.bytes));
+            let runs = format!("runs {}", request.shown());
             let reply = reply.as_ref().map(|it| format!(" -> {}", replies(it))).unwrap_or_default();
             if request.is_overdue(at_ms) {
                 format!("{runs}, LATE: it was sent at {}{reply}", Seconds(request.sent_ms))
@@ -302,12 +390,12 @@ fn describe(event: &Event, at_ms: u64) -> String {
         Event::GoesOnWithout(request) => format!(
             "goes on with NO REPLY after {} (a timeout?) to {}",
             waited(request),
-            commands(&request.bytes)
+            request.shown()
         ),
         Event::LateReply { request, reply } => format!(
             "gets a reply after {}: {} -> {}",
             waited(request),
-            commands(&request.bytes),
+            request.shown(),
             replies(reply)
         ),
         Event::Message(bytes) => format!("gets the message {}", replies(bytes)),

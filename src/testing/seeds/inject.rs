@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use super::draw::Lock;
 use super::fault::{DATA_SERVER, Fault, Injected, Kind, Trigger};
 use super::processes::Instance;
 use super::run::Run;
@@ -28,15 +29,52 @@ impl Run {
     pub(super) fn trigger(self: &Arc<Run>, trigger: Trigger, process: usize) {
         for fault in self.faults_at(trigger) {
             let process = fault.process.unwrap_or(process);
-            let Kind::SlowData(direction) = fault.kind else {
+            if !matches!(fault.kind, Kind::SlowData(_)) {
                 self.spawn_background(Arc::clone(self).inject(fault.clone(), process));
-                continue;
-            };
-            // A task would come too late for the request that is being sent.
-            if let Some((instance, lasts)) = self.admit(self.beginning_now(fault, process)) {
-                self.data_server().delay_next(&instance, direction, lasts);
             }
         }
+    }
+
+    /// A process is about to send a request, at which a fault may be aimed.
+    #[cfg(feature = "testing-data")]
+    pub(super) fn note_request(self: &Arc<Run>, process: usize, server: usize, link: u64) {
+        use crate::testing::network::Route;
+
+        let mut state = self.state();
+        let trigger = Trigger::Data(state.data_requests + state.node_requests);
+        match server {
+            DATA_SERVER => state.data_requests += 1,
+            _ => state.node_requests += 1,
+        }
+        drop(state);
+        self.trigger(trigger, process);
+        // A task would come too late for the request that is being sent.
+        for fault in self.faults_at(trigger) {
+            let Kind::SlowData(direction) = fault.kind else { continue };
+            let fault = Injected { nodes: vec![server], ..self.beginning_now(fault, process) };
+            let Some((instance, lasts)) = self.admit(fault) else { continue };
+            let (nodes, route) = match server {
+                DATA_SERVER => (&self.data_server().nodes, Route::Host(instance.data_host())),
+                // Leasehold's client is on the same host.
+                _ => (&self.nodes, Route::Link(link)),
+            };
+            nodes.network.delay_next(route, direction, lasts);
+        }
+    }
+
+    /// Starts the countdowns of the faults that wait for a key to get a TTL.
+    pub(super) fn trigger_on_ttls(self: &Arc<Run>) {
+        if !self.faults.iter().any(|fault| matches!(fault.trigger, Trigger::Ttl(_))) {
+            return;
+        }
+        let (sender, mut triggers) = tokio::sync::mpsc::unbounded_channel();
+        self.recorder.keys().triggers = Some(sender);
+        let run = Arc::clone(self);
+        self.spawn_background(async move {
+            while let Some((trigger, process)) = triggers.recv().await {
+                run.trigger(trigger, process);
+            }
+        });
     }
 
     /// The current task asks the client of `process` for a lock. Unless the two are paused together, a
@@ -133,7 +171,10 @@ impl Run {
             return None;
         }
         if fault.kind == Kind::Pause && !self.seeds.long_pauses {
-            fault.lasts_ms = fault.lasts_ms.min(state.locks.harmless_pause_ms(fault.process));
+            fault.lasts_ms = fault.lasts_ms.min(match self.lock {
+                Lock::Client => state.locks.harmless_pause_ms(fault.process),
+                Lock::Other => self.recorder.keys().harmless_pause_ms(fault.at_ms, fault.process),
+            });
         }
         let lasts = Duration::from_millis(fault.lasts_ms);
         let conflicts = state.injected.iter().any(|earlier| earlier.conflicts_with(&fault));

@@ -5,16 +5,21 @@
 //!
 //! Read `search` (all seeds), `run` (one run), `draw` (which faults) and `inject` (their effect) first.
 
+mod clocks;
 #[cfg(feature = "testing-data")]
 mod connection;
 mod coverage;
 mod data;
+mod difference;
 mod draw;
 mod failure;
 mod fault;
 mod handles;
 mod history;
 mod inject;
+mod keys;
+#[cfg(all(unix, feature = "testing-data"))]
+mod node_urls;
 mod observer;
 mod processes;
 mod run;
@@ -31,6 +36,7 @@ mod watchdog;
 
 use std::ffi::OsStr;
 use std::io::Write as _;
+use std::sync::Once;
 
 pub use coverage::Coverage;
 use failure::Failure;
@@ -38,11 +44,15 @@ pub use fault::FaultKind;
 pub use handles::{Process, Sim};
 pub(crate) use history::Release;
 pub(crate) use observer::{Observer, Watcher};
+pub(crate) use run::refuses_real_client;
 use search::Search;
 pub use settings::Seeds;
 
 /// Not `LEASEHOLD_SEED`: `leasehold fake` sets that for its command, which may be `cargo test`.
 const SEED_VARIABLE: &str = "LEASEHOLD_TEST_SEED";
+
+const REAL_CLOCK: &str = "note: the wall clock was real, so nothing became due by `SystemTime`; \
+    on Linux with glibc, `leasehold::testing::seed_clocks_and_randomness!();` makes it virtual\n";
 
 /// What a seeded test and its tasks return. An error fails the test.
 pub type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
@@ -51,6 +61,8 @@ pub type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 /// delays, partitions, paused processes, restarts, clock drift, and kills of
 /// [restartable processes](Sim::restartable_process). Prints and returns what it covered.
 /// What it has not tested, such as the loss of a lease, is printed even if the test runner captures output.
+///
+/// The lock is that of [`Process::client`], or any other one that stores keys with a TTL on the simulated servers.
 ///
 /// `test` is called several times for each seed, and must create all its state anew. If the environment
 /// variable `LEASEHOLD_TEST_SEED` is set, only that seed runs. The manual describes the faults, and what
@@ -104,6 +116,14 @@ where
     let mut notes: String = gaps
         .map(|gap| format!("note: {}:{} has not tested {gap}\n", place.file(), place.line()))
         .collect();
+    if let Some(warning) = coverage.warning() {
+        notes += &format!("warning: {}:{}: {warning}\n", place.file(), place.line());
+    }
+    if !coverage.has_seeded_clocks {
+        // It holds for all tests of a program.
+        static NOTED: Once = Once::new();
+        NOTED.call_once(|| notes += REAL_CLOCK);
+    }
     if variable.is_some() {
         notes += &format!("note: {SEED_VARIABLE} is set, so only one seed ran\n");
     }

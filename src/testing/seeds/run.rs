@@ -1,30 +1,41 @@
 //! One run of the test, in a runtime of its own.
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use super::data::DataServer;
-use super::draw::Stream;
+use super::draw::{Lock, Stream};
 use super::failure::Problem;
 use super::fault::{Fault, Injected, Kind};
-use super::history::{History, Recorder};
+use super::history::{History, Recorder, Step};
+use super::keys::KeyCount;
 use super::observer::{Locks, Moment};
 use super::processes::ProcessState;
 use super::search::Search;
 use super::tasks::{Owner, Tasks};
 use super::watchdog::Progress;
-use super::{Seeds, Sim, TestResult};
+use super::{Seeds, Sim, TestResult, clocks};
 use crate::testing::injector::Injector;
 use crate::testing::rng::Rng;
 use crate::testing::{Nodes, network, panics};
 
+thread_local! {
+    static CURRENT: RefCell<Weak<Run>> = const { RefCell::new(Weak::new()) };
+}
+
+/// Fails the run on this thread, and returns whether there is one. An error alone could be swallowed.
+pub(crate) fn refuses_real_client() -> bool {
+    CURRENT.with_borrow(Weak::upgrade).inspect(|run| run.fail(Problem::RealClient)).is_some()
+}
+
 /// Equal for two runs that did the same.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Outcome {
     pub(super) problem: Option<Problem>,
     pub(super) end_ms: u64,
@@ -37,11 +48,20 @@ pub(super) struct Outcome {
     pub(super) injected: Vec<Injected>,
     /// Of processes, and not of the test itself.
     pub(super) data_requests: usize,
+    /// Through the URLs of nodes.
+    pub(super) node_requests: usize,
+    /// When a process gave a key a TTL, other than through its client.
+    pub(super) ttls: Vec<Moment>,
+    pub(super) keys: BTreeMap<String, KeyCount>,
+    pub(super) uses_client: bool,
+    pub(super) lock: Lock,
+    pub(super) has_seeded_clocks: bool,
     pub(super) has_data_server: bool,
     pub(super) has_url: bool,
     pub(super) has_plain_tasks: bool,
     pub(super) never_paused: BTreeSet<usize>,
     pub(super) history: History,
+    pub(super) steps: Vec<Step>,
     digest: u64,
 }
 
@@ -50,7 +70,13 @@ pub(super) struct Run {
     pub(super) seed: u64,
     pub(super) seeds: Seeds,
     pub(super) faults: Vec<Fault>,
+    pub(super) lock: Lock,
+    pub(super) has_seeded_clocks: bool,
     pub(super) nodes: Nodes,
+    #[cfg(all(unix, feature = "testing-data"))]
+    pub(super) node_links: OnceLock<super::node_urls::NodeLinks>,
+    /// The first thing that a server has refused although real Redis has it.
+    pub(super) unsupported: Arc<OnceLock<(usize, String)>>,
     pub(super) injector: Injector,
     /// How long a message takes at most without a fault.
     pub(super) calm_us: u64,
@@ -71,6 +97,7 @@ pub(super) struct State {
     pub(super) locks: Locks,
     pub(super) injected: Vec<Injected>,
     pub(super) data_requests: usize,
+    pub(super) node_requests: usize,
     pub(super) has_url: bool,
     /// The processes whose client and code cannot be paused together.
     pub(super) never_paused: BTreeSet<usize>,
@@ -78,8 +105,19 @@ pub(super) struct State {
     pub(super) problem: Option<Problem>,
 }
 
-impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
-    pub(super) fn run(&self, seed: u64, faults: &[Fault]) -> Outcome {
+impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
+    pub(super) fn run(&self, seed: u64, lock: Lock, faults: &[Fault]) -> Outcome {
+        let run = || self.run_on_this_thread(seed, lock, faults);
+        let outcome =
+            if self.has_seeded_clocks { clocks::on_seeded_thread(seed, run) } else { run() };
+        #[cfg(all(unix, feature = "testing-data"))]
+        if self.sockets.finish() {
+            return self.run(seed, lock, faults);
+        }
+        outcome
+    }
+
+    fn run_on_this_thread(&self, seed: u64, lock: Lock, faults: &[Fault]) -> Outcome {
         let has_thread = Arc::new(AtomicBool::new(false));
         let mut builder = tokio::runtime::Builder::new_current_thread();
         builder.enable_time().start_paused(true).on_thread_start({
@@ -88,11 +126,16 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
         });
         #[cfg(all(unix, feature = "testing-data"))]
         self.sockets.prepare(&mut builder, seed);
+        clocks::seed_select(&mut builder, seed);
+        if self.has_seeded_clocks {
+            clocks::follow(&mut builder);
+        }
         #[expect(clippy::expect_used, reason = "it fails the test, and says why")]
         let runtime = builder.build().expect("a runtime needs at most a few open files");
-        let run = runtime.block_on(async { Arc::new(self.start(seed, faults)) });
-        let mut test =
-            Box::pin(run.watch(Owner::Test, async { (self.test)(Sim::new(&run)).await }));
+        let run = runtime.block_on(async { Arc::new(self.start(seed, lock, faults)) });
+        CURRENT.set(Arc::downgrade(&run));
+        let begin = || self.test.lock().unwrap_or_else(PoisonError::into_inner)(Sim::new(&run));
+        let mut test = Box::pin(run.watch(Owner::Test, async { begin().await }));
         let (mut outcome, panics) =
             panics::collect_with_alarm(&run.failed, || runtime.block_on(run.complete(&mut test)));
         // This drops the tasks from `tokio::spawn`, and the futures of a test that has failed. A panic
@@ -102,10 +145,7 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
                 runtime.block_on(async { drop(test) });
             }))
         }));
-        #[cfg(all(unix, feature = "testing-data"))]
-        if self.sockets.finish() {
-            return self.run(seed, faults);
-        }
+        CURRENT.take();
         if has_thread.load(Ordering::Relaxed) {
             outcome.problem = Some(Problem::Thread);
         } else if let Some(panic) = panics.first() {
@@ -114,7 +154,7 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
         outcome
     }
 
-    fn start(&self, seed: u64, faults: &[Fault]) -> Run {
+    fn start(&self, seed: u64, lock: Lock, faults: &[Fault]) -> Run {
         let nodes = Nodes::start(self.seeds.nodes);
         // Without faults no request may time out, even for a lock with a short TTL of its own.
         let calm_us = (self.config.settings().node_timeout.unsigned_abs() / 8).clamp(1, 2_000);
@@ -125,7 +165,12 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
             seeds: self.seeds.clone(),
             faults: faults.to_vec(),
             injector: Injector::new(&nodes, calm_us, Stream::Delays.of(seed)),
+            lock,
+            has_seeded_clocks: self.has_seeded_clocks,
             nodes,
+            #[cfg(all(unix, feature = "testing-data"))]
+            node_links: OnceLock::new(),
+            unsupported: Arc::default(),
             calm_us,
             data: OnceLock::new(),
             #[cfg(all(unix, feature = "testing-data"))]
@@ -141,6 +186,7 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
                 locks: Locks::default(),
                 injected: Vec::new(),
                 data_requests: 0,
+                node_requests: 0,
                 has_url: false,
                 never_paused: BTreeSet::new(),
                 rng: Stream::Test.of(seed),
@@ -151,12 +197,18 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
 }
 
 impl Outcome {
+    /// Whether a repetition of this run has the same failure. Ids in its message may differ.
+    pub(super) fn recurs_in(&self, again: &Outcome) -> bool {
+        let (Some(problem), Some(other)) = (&self.problem, &again.problem) else { return false };
+        problem.is_like(other) || (self.end_ms == again.end_ms && problem.has_source_of(other))
+    }
+
     /// The panic hook knows the place, and also sees the panics of clients, destructors and plain tasks.
     fn note_panic(&mut self, panic: &str) {
         let has_kill = self.injected.iter().any(|fault| fault.kind == Kind::Kill);
         self.problem = Some(match self.problem {
-            // The panic may follow from either.
-            Some(Problem::Unsupported(_) | Problem::Sockets(_)) => return,
+            // The panic may follow from these.
+            Some(Problem::Unsupported { .. } | Problem::RealClient | Problem::Sockets(_)) => return,
             // A watched task would have reported its panic.
             None if has_kill => Problem::from_panic_after_kill(panic),
             Some(_) | None => Problem::from_panic(panic),
@@ -169,7 +221,7 @@ impl Run {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn elapsed(&self) -> Duration {
+    pub(super) fn elapsed(&self) -> Duration {
         network::now() - self.started
     }
 
@@ -183,7 +235,8 @@ impl Run {
         self.failed.notify_one();
     }
 
-    async fn complete(&self, test: impl Future<Output = ()>) -> Outcome {
+    async fn complete(self: &Arc<Run>, test: impl Future<Output = ()>) -> Outcome {
+        self.trigger_on_ttls();
         let test = async {
             test.await;
             self.state().tasks.has_test_ended = true;
@@ -202,12 +255,16 @@ impl Run {
             () = self.time_is_up() => self.fail(self.why_endless()),
         }
         let data_digest = self.data.get().map(DataServer::digest);
-        let unsupported = self.data.get().and_then(DataServer::unsupported);
+        let digest = self.nodes.digest() ^ data_digest.unwrap_or(0);
+        let unsupported = self.unsupported.get().cloned();
+        let unsupported =
+            unsupported.map(|(server, missing)| Problem::Unsupported { server, missing });
+        let keys = std::mem::take(&mut *self.recorder.keys());
         let history = self.recorder.history();
         let state = self.state();
         let restartable = state.processes.iter().filter(|process| process.is_restartable);
         Outcome {
-            problem: unsupported.map(Problem::Unsupported).or_else(|| state.problem.clone()),
+            problem: unsupported.or_else(|| state.problem.clone()),
             end_ms: self.now_ms(),
             processes: state.processes.len(),
             restartable: restartable.map(|it| it.instance.process).collect(),
@@ -216,12 +273,19 @@ impl Run {
             lost_leases: state.locks.lost(),
             injected: state.injected.clone(),
             data_requests: state.data_requests,
+            node_requests: state.node_requests,
+            ttls: keys.moments,
+            keys: keys.counts,
+            uses_client: self.recorder.uses_client.load(Ordering::Relaxed),
+            lock: self.lock,
+            has_seeded_clocks: self.has_seeded_clocks,
             has_data_server: data_digest.is_some(),
             has_url: state.has_url,
             has_plain_tasks: state.tasks.has_plain_tasks,
             never_paused: state.never_paused.clone(),
             history,
-            digest: self.nodes.digest() ^ data_digest.unwrap_or(0),
+            steps: self.recorder.take_steps(),
+            digest,
         }
     }
 

@@ -1,4 +1,4 @@
-//! The URLs of the data server: Unix sockets, whose bytes are relayed through the simulated network.
+//! The URLs of the servers: Unix sockets, whose bytes are relayed through the simulated network.
 //!
 //! Tokio's paused clock jumps to the next timer whenever no task can run, even if a socket is about to
 //! wake one. Two rules keep it from jumping over a message, and so keep a run deterministic:
@@ -23,8 +23,10 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tempfile::TempDir;
 
+use super::clocks;
 use super::draw::Stream;
 use super::failure::Problem;
+use super::fault::DATA_SERVER;
 use super::processes::Instance;
 use super::run::Run;
 use crate::testing::SimulatedStream;
@@ -55,6 +57,7 @@ struct State {
 
 struct Listener {
     instance: Instance,
+    server: usize,
     path: PathBuf,
     socket: UnixListener,
     is_ready: bool,
@@ -62,6 +65,7 @@ struct Listener {
 
 struct Connection {
     instance: Instance,
+    server: usize,
     socket: UnixStream,
     stream: SimulatedStream,
     is_ready: bool,
@@ -86,9 +90,9 @@ impl Sockets {
         if state.is_enabled {
             let sockets = Arc::clone(self);
             runtime.enable_io().on_thread_park(move || sockets.lock().wake_relay_if_ready());
-            // `ConnectionManager` draws its pauses between connects from this generator of the thread.
-            fastrand::seed(Stream::Clients.of(seed).between(0, u64::MAX));
         }
+        // `ConnectionManager` draws its pauses between connects from this generator of the thread.
+        fastrand::seed(Stream::Clients.of(seed).between(0, u64::MAX));
     }
 
     /// Ends the sockets of a run. Returns whether it must be repeated, because it lacked I/O.
@@ -102,15 +106,16 @@ impl Sockets {
 }
 
 impl Run {
-    pub(super) fn url_of_data(self: &Arc<Run>, instance: &Instance) -> String {
-        let path = self.listen(instance).unwrap_or_else(|error| {
+    /// The URL by which `instance` reaches a node, or the [`DATA_SERVER`].
+    pub(super) fn url(self: &Arc<Run>, instance: &Instance, server: usize) -> String {
+        let path = self.listen(instance, server).unwrap_or_else(|error| {
             self.fail(Problem::Sockets(error.to_string()));
             PathBuf::from("/dev/null")
         });
         format!("redis+unix://{}", percent_encode(path.as_os_str().as_bytes(), ESCAPED))
     }
 
-    fn listen(self: &Arc<Run>, instance: &Instance) -> io::Result<PathBuf> {
+    fn listen(self: &Arc<Run>, instance: &Instance, server: usize) -> io::Result<PathBuf> {
         let state = &mut *self.sockets.lock();
         state.is_wanted = true;
         if !state.is_enabled {
@@ -119,21 +124,31 @@ impl Run {
         }
         let directory = match &state.directory {
             Some(directory) => directory,
-            None => state.directory.insert(private_directory()?),
+            None => state.directory.insert(clocks::with(None, private_directory)?),
         };
-        let path = directory.path().join(format!("{}.{}", instance.process, instance.restarts));
+        let node = if server == DATA_SERVER { String::new() } else { format!(".{server}") };
+        let path =
+            directory.path().join(format!("{}.{}{node}", instance.process, instance.restarts));
         if state.listeners.iter().any(|listener| listener.path == path) {
             return Ok(path);
         }
         let socket = UnixListener::bind(&path)?;
         socket.set_nonblocking(true)?;
-        if state.listeners.is_empty() {
+        if server == DATA_SERVER {
             self.data_server();
+        }
+        if state.listeners.is_empty() {
             self.state().has_url = true;
             self.spawn_background(relay(Arc::clone(self)));
         }
         let instance = instance.clone();
-        state.listeners.push(Listener { instance, path: path.clone(), socket, is_ready: false });
+        state.listeners.push(Listener {
+            instance,
+            server,
+            path: path.clone(),
+            socket,
+            is_ready: false,
+        });
         Ok(path)
     }
 }
@@ -225,7 +240,13 @@ impl Listener {
             connections.push(Connection {
                 instance: self.instance.clone(),
                 socket,
-                stream: run.data_server().nodes.network.attach(self.instance.data_host(), 0),
+                server: self.server,
+                stream: match self.server {
+                    DATA_SERVER => {
+                        run.data_server().nodes.network.attach(self.instance.data_host(), 0)
+                    }
+                    node => run.attach_to_node(&self.instance, node),
+                },
                 is_ready: false,
                 has_ended: false,
                 is_in_use: false,
@@ -301,7 +322,7 @@ impl Connection {
             }
         }
         if whole > 0 {
-            run.note_request_for_data(self.instance.process);
+            run.note_request(self.instance.process, self.server, self.stream.link);
             // If the server has closed the connection, the next read says so.
             let _ = self.stream.poll_write(&self.requests[..whole]);
             self.requests.drain(..whole);

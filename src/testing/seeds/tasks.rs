@@ -131,7 +131,10 @@ impl Run {
 
     fn begin_poll(&self, owner: Owner) -> Result<(), Problem> {
         self.progress.advance(self.seed);
-        let now_ms = self.now_ms();
+        let elapsed = self.elapsed();
+        // `tokio::time::advance` moves the time without parking the thread.
+        leasehold_libc::set_elapsed(elapsed);
+        let now_ms = elapsed.as_millis() as u64;
         let mut state = self.state();
         if let Some(problem) = &state.problem {
             return Err(problem.clone());

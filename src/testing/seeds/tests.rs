@@ -1,7 +1,11 @@
 #[cfg(feature = "testing-data")]
 mod data;
 mod kills;
+#[cfg(all(unix, feature = "testing-data"))]
+mod other_locks;
 mod plain_tasks;
+#[cfg(feature = "testing-data")]
+mod repetitions;
 mod reports;
 #[cfg(all(unix, feature = "testing-data"))]
 mod urls;
@@ -14,6 +18,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use super::draw::Lock;
 use super::failure::Problem;
 use super::*;
 use crate::{Client, Lease};
@@ -198,9 +203,9 @@ fn faults_are_spread_over_short_and_long_work() {
         };
         let config = seeds.validate().unwrap();
         let search = Search::new(seeds, config, Arc::default(), test);
-        let calm = search.run(0, &[]);
-        let faults = |seed| draw::faults(seed, &search.seeds, &search.config, &calm);
-        let injected = (0..10).flat_map(|seed| search.run(0, &faults(seed)).injected);
+        let calm = search.run(0, Lock::Client, &[]);
+        let faults = |seed| draw::faults(seed, &search.seeds, &search.config, Lock::Client, &calm);
+        let injected = (0..10).flat_map(|seed| search.run(0, Lock::Client, &faults(seed)).injected);
         let thirds: Vec<u64> = injected.map(|fault| 3 * fault.at_ms / calm.end_ms).collect();
         assert!((0..3).all(|third| thirds.contains(&third)), "{length_ms}: {thirds:?}");
     }

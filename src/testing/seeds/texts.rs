@@ -10,7 +10,7 @@ const MOST_CHARACTERS: usize = 70;
 /// So many digits of a script's digest tell it from the others, and leave room for its arguments.
 const DIGEST_DIGITS: usize = 8;
 
-/// The commands in a request, without passwords.
+/// The commands in a request, without passwords. The text is not yet fit to be [shown].
 pub(super) fn commands(mut bytes: &[u8]) -> String {
     let (mut commands, mut words) = (Vec::new(), Vec::new());
     while let Ok(Some(length)) = parse_request(bytes, &mut words) {
@@ -26,7 +26,7 @@ pub(super) fn commands(mut bytes: &[u8]) -> String {
         commands.push(String::from_utf8_lossy(&words.join(&b' ')).into_owned());
         bytes = &bytes[length..];
     }
-    shown(&commands.join("; "))
+    commands.join("; ")
 }
 
 /// The replies to one request. Those that only say that a command is queued are left out.
@@ -72,4 +72,20 @@ pub(super) fn shown(text: &str) -> String {
         }
     }
     shown
+}
+
+/// Whether a word is a number, or looks like a part of an id.
+pub(super) fn is_id(word: &str) -> bool {
+    word.contains(char::is_numeric)
+        || (word.len() >= 4 && word.bytes().all(|it| it.is_ascii_hexdigit()))
+}
+
+/// The name of a key, with `*` for each id in it.
+pub(super) fn without_ids(key: &str) -> String {
+    let is_separator = |letter: char| !letter.is_alphanumeric();
+    let parts = key.split_inclusive(is_separator).flat_map(|part| {
+        let word = part.trim_end_matches(is_separator);
+        [if is_id(word) { "*" } else { word }, &part[word.len()..]]
+    });
+    parts.collect()
 }

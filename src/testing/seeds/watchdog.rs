@@ -34,6 +34,22 @@ impl Progress {
     }
 }
 
+/// A thread for runs.
+pub(super) fn thread() -> std::thread::Builder {
+    std::thread::Builder::new().stack_size(STACK_SIZE)
+}
+
+/// Lets `code` log to the subscriber of this thread, wherever it runs.
+pub(super) fn with_subscriber<T>(code: impl FnOnce() -> T) -> impl FnOnce() -> T {
+    let subscriber = tracing::dispatcher::get_default(Clone::clone);
+    move || {
+        // Without a subscriber so far, the test may still install a global one.
+        let _subscriber = (!subscriber.is::<tracing::subscriber::NoSubscriber>())
+            .then(|| tracing::dispatcher::set_default(&subscriber));
+        code()
+    }
+}
+
 /// Runs `search` on another thread, which is abandoned if it makes no progress for `limit`.
 pub(super) fn supervise<T: Send + 'static>(
     limit: Duration,
@@ -42,14 +58,10 @@ pub(super) fn supervise<T: Send + 'static>(
     let progress = Arc::new(Progress::default());
     let reported = Arc::clone(&progress);
     let (running, ended) = mpsc::channel::<()>();
-    let subscriber = tracing::dispatcher::get_default(Clone::clone);
-    let thread = std::thread::Builder::new().stack_size(STACK_SIZE).spawn(move || {
+    let thread = thread().spawn(with_subscriber(move || {
         let _running = running;
-        // Without a subscriber so far, the test may still install a global one.
-        let _subscriber = (!subscriber.is::<tracing::subscriber::NoSubscriber>())
-            .then(|| tracing::dispatcher::set_default(&subscriber));
         search(reported)
-    });
+    }));
     let thread =
         thread.map_err(|error| Failure::NotTested(format!("cannot start a thread: {error}")))?;
     let mut idle_checks = 0;

@@ -47,6 +47,23 @@ pub struct ExecutedCommand {
     pub is_from_script: bool,
 }
 
+/// What has happened to the TTL of a key.
+#[derive(Debug)]
+pub(in crate::testing) struct TtlEvent {
+    pub(in crate::testing) database: u8,
+    pub(in crate::testing) key: Vec<u8>,
+    pub(in crate::testing) change: TtlChange,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(in crate::testing) enum TtlChange {
+    /// In milliseconds.
+    Set(i64),
+    /// The key is deleted, or stays for ever.
+    Removed,
+    Expired,
+}
+
 /// Who has called a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Caller {
@@ -84,6 +101,22 @@ impl Server {
                 is_from_script: caller == Caller::Script,
             });
         }
+    }
+
+    /// Records for [`take_ttl_events`](Self::take_ttl_events), until a restart without data.
+    pub(in crate::testing) fn watch_ttls(&mut self) {
+        self.keys.ttl_events.get_or_insert_default();
+    }
+
+    /// Returns what has happened to TTLs since the last call, in order.
+    pub(in crate::testing) fn take_ttl_events(&mut self) -> Vec<TtlEvent> {
+        let mut events = self.keys.ttl_events.as_mut().map(std::mem::take).unwrap_or_default();
+        for event in &mut events {
+            if let TtlChange::Set(ms) = &mut event.change {
+                *ms = ms.saturating_sub(self.now_ms());
+            }
+        }
+        events
     }
 
     /// Returns the keys that have changed since the last call. The first call returns none, and so does

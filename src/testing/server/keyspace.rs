@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::changes::{TtlChange, TtlEvent};
 use super::errors;
 use super::hashes::Hash;
 use super::lists::List;
@@ -45,6 +46,8 @@ pub(super) struct Keyspace {
     changed: BTreeSet<Vec<u8>>,
     /// The changed keys for [`Server::take_changes`](super::Server::take_changes), once it was called.
     pub(super) observed: Option<BTreeSet<(u8, Vec<u8>)>>,
+    /// For [`Server::take_ttl_events`](super::Server::take_ttl_events), with times since 1970.
+    pub(super) ttl_events: Option<Vec<TtlEvent>>,
 }
 
 /// A key that a connection watches.
@@ -65,6 +68,7 @@ impl Keyspace {
             is_tracked: false,
             changed: BTreeSet::new(),
             observed: None,
+            ttl_events: None,
         }
     }
 
@@ -150,6 +154,9 @@ impl Keyspace {
         expires_ms: Option<i64>,
     ) -> Option<Expiry> {
         let scheduled = before.and_then(|expiry| self.expiries.remove(&expiry));
+        if before.map(|(at_ms, _)| at_ms) != expires_ms {
+            self.note_ttl(database, key, expires_ms.map_or(TtlChange::Removed, TtlChange::Set));
+        }
         let expires_ms = expires_ms?;
         self.last_number += 1;
         let expiry = (expires_ms, self.last_number);
@@ -162,6 +169,7 @@ impl Keyspace {
         let Some(entry) = self.databases[usize::from(database)].remove(key) else { return false };
         if let Some(expiry) = entry.expiry {
             self.expiries.remove(&expiry);
+            self.note_ttl(database, key, TtlChange::Removed);
         }
         self.touch(database, key);
         true
@@ -196,6 +204,7 @@ impl Keyspace {
             let (database, key) = first.remove();
             self.databases[usize::from(database)].remove(&key);
             self.touch(database, &key);
+            self.note_ttl(database, &key, TtlChange::Expired);
             any = true;
         }
         any
@@ -221,6 +230,12 @@ impl Keyspace {
         }
         if let Some(observed) = &mut self.observed {
             observed.insert((database, key.to_vec()));
+        }
+    }
+
+    fn note_ttl(&mut self, database: u8, key: &[u8], change: TtlChange) {
+        if let Some(events) = &mut self.ttl_events {
+            events.push(TtlEvent { database, key: key.to_vec(), change });
         }
     }
 

@@ -1,8 +1,8 @@
 //! A simulated Redis or Valkey server: bytes in, bytes out, and time as an argument.
 //!
 //! [`Server`] has the commands that lock libraries use, and the usual ones for strings, hashes, lists,
-//! sets and sorted sets. Replies, errors and expiry are those of the [`Version`] in its [`Options`]. It
-//! does no I/O and reads no clock: equal calls give equal bytes.
+//! sets, sorted sets and streams. Replies, errors and expiry are those of the [`Version`] in its
+//! [`Options`]. It does no I/O and reads no clock: equal calls give equal bytes.
 //!
 //! ```
 //! use std::time::Duration;
@@ -82,6 +82,7 @@ pub use unsupported::Refusal;
 pub use version::{Product, Version};
 
 use blocking::Blocked;
+pub(in crate::testing) use changes::{TtlChange, TtlEvent};
 use connection::Connection;
 use keyspace::{DATABASES, Keyspace, Value};
 use order::Order;
@@ -333,7 +334,7 @@ impl Server {
     // ---- time and faults ---------------------------------------------------------------------
 
     /// Deletes the keys that have expired at `now`, which notifies connections that track them, and
-    /// ends each blocking pop whose timeout is over. Otherwise this happens with the next command.
+    /// ends each pop or read whose timeout is over. Otherwise this happens with the next command.
     pub fn advance(&mut self, now: Duration) {
         self.set_time(now);
         self.answer_blocked();

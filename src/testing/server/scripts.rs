@@ -133,6 +133,12 @@ impl ScriptCache {
 }
 
 impl Server {
+    /// Lets Lua run all scripts from now on.
+    #[cfg(all(unix, feature = "testing-data"))]
+    pub(in crate::testing) fn run_any_script(&mut self, seed: u64) {
+        self.scripts.engine = Some(Box::new(super::LuaScripts::new(seed)));
+    }
+
     /// Adds a script to the cache, and notes if only a real server could run it.
     fn add_script(&mut self, text: &[u8], keys: &[&[u8]]) -> Result<Sha, Text> {
         self.scripts.add(text).inspect_err(|error| {

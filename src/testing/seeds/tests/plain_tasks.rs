@@ -35,8 +35,14 @@ fn a_process_whose_client_a_plain_task_uses_is_not_paused() {
     let config = seeds.validate().unwrap();
     let search = Search::new(seeds, config, Arc::default(), test);
     let injected = (0..40).flat_map(|seed| {
-        let faults = draw::faults(seed, &search.seeds, &search.config, &search.run(seed, &[]));
-        search.run(seed, &faults).injected
+        let faults = draw::faults(
+            seed,
+            &search.seeds,
+            &search.config,
+            Lock::Client,
+            &search.run(seed, Lock::Client, &[]),
+        );
+        search.run(seed, Lock::Client, &faults).injected
     });
     // Before its first request, nobody knows who will use the client.
     let pauses = injected.filter(|it| it.kind == fault::Kind::Pause && it.at_ms > 100);
