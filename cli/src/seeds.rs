@@ -92,7 +92,7 @@ impl SeedOptions {
         record_breaking(seed, &options, property).ok_or_else(|| {
             let name = property.failure().id();
             Failure::Argument(format!(
-                "seed {seed} does not have {name}; leave --property out to replay it anyway"
+                "seed {seed} does not have {name}; leave --property out to replay it anyway, or add --description FILE if it is a seed of your own lock"
             ))
         })
     }

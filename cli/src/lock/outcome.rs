@@ -229,9 +229,12 @@ impl Outcome {
             (LockFailure::RenewalAfterOwnRelease, "a false alarm after the release"),
         ];
         let looked_for = self.looked_for();
+        let has_left_out = self.cautions.iter().any(|it| it.id() == "left_out_of_the_model");
         let is_absent = |failure: &LockFailure| {
             let mut found = self.findings.iter().filter(|it| it.severity != Severity::Harmless);
+            let is_in_doubt = *failure == LockFailure::TwoHolders && has_left_out;
             looked_for.contains(failure)
+                && !is_in_doubt
                 && found.all(|it| it.property.for_real_clients().failure() != *failure)
         };
         let absent = claims.iter().filter(|(failure, _)| is_absent(failure));

@@ -101,3 +101,18 @@ fn a_backoff_that_ignores_the_stop_needs_a_join() {
         lock(&[HOME_MADE, IN_TIME, backoff, JOINS]).expect(command, 0, "lock.toml passes");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn no_pass_denies_what_a_warning_beside_it_says() {
+    let output = lock(&[HOME_MADE, JOINS, IN_TIME]).run("check lock.toml", 0);
+    assert!(
+        output.contains("can give two holders") && !output.contains("gives two holders"),
+        "{output}"
+    );
+    lock(&[HOME_MADE, JOINS, IN_TIME, "found = ['two_holders']"]).expect(
+        "replay 0 --description lock.toml --property two_holders",
+        0,
+        "partly checked: two_holders was not found",
+    );
+}

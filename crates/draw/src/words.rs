@@ -24,6 +24,12 @@ pub(crate) fn step_labels<I: WorldTime, const N: usize, const C: usize>(
         Step::HandOver(c) => client(c, Action, "hands over"),
         Step::Adopt(c) => client(c, Request, "adopts"),
         Step::Stop(c) if effects.cancels_acquisition => client(c, Fault, "caller gives up"),
+        Step::Stop(c)
+            if cancels_at_once(scope, c)
+                && scope.tasks().stop.get(1) == Some(&Operation::Sleep) =>
+        {
+            client(c, Action, "done; cancels, sleeps")
+        }
         Step::Stop(c) if cancels_at_once(scope, c) => client(c, Action, "done; cancels renewer"),
         Step::Stop(c) => client(c, Action, "is done"),
         Step::Task(c, task @ (TaskMove::Unlock | TaskMove::Send | TaskMove::Retry)) => {

@@ -85,6 +85,10 @@ impl Reply {
         self.search().is_some_and(|answer| answer.is_only_sampled)
     }
 
+    fn has_failing_program(&self) -> bool {
+        self.lock.cautions().iter().any(|it| it.id() == "found_in_the_program")
+    }
+
     /// Whether a run shows the failure.
     pub(super) fn has_run(&self) -> bool {
         self.search()
@@ -103,6 +107,7 @@ impl Reply {
     pub(super) fn level(&self) -> Level {
         match (self.result(), self.found()) {
             (_, Some((_, Severity::Error))) | (Status::NotChecked, _) => Level::Error,
+            (Status::Passes, _) if self.has_failing_program() => Level::Warning,
             (Status::Passes, _) => Level::Ok,
             (Status::Fails | Status::Incomplete, _) => Level::Warning,
         }
@@ -142,6 +147,11 @@ impl Reply {
             return format!("{subject} {what}{rating}");
         }
         match self.result() {
+            Status::Passes if self.has_failing_program() => {
+                format!(
+                    "partly checked: {asked} was not found in {subject}, but `init` saw the program fail"
+                )
+            }
             Status::Passes if self.is_only_sampled() => {
                 format!("no seed of {subject} has {asked}")
             }

@@ -32,7 +32,7 @@ pub(super) fn in_built_in_seed(
     let plan = Plan::from_seed(seed, &args.seed_options.options()?);
     let trace = record(&plan, cause, &run.name)?.ok_or_else(|| {
         Failure::Argument(format!(
-            "seed {seed} does not have {}; leave --property out to replay it anyway",
+            "seed {seed} does not have {}; leave --property out to replay it anyway, or add --description FILE if it is a seed of your own lock",
             cause.id()
         ))
     })?;

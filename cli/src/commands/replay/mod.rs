@@ -70,17 +70,17 @@ pub(crate) struct ReplayArgs {
     /// Print JSON instead of text
     #[arg(long, help_heading = OUTPUT)]
     json: bool,
+    /// The seed is one of `sim --client`
+    #[cfg(servers)]
+    #[arg(long, conflicts_with_all = crate::seeds::OPTION_NAMES, help_heading = crate::help::LIBRARY)]
+    #[arg(conflicts_with = "description")]
+    client: bool,
     #[command(flatten)]
     seed_options: SeedOptions,
     /// Show the seed up to this failure or cause, such as two_holders. With --description, search the lock
     /// for it if the seed does not have it
     #[arg(long, value_parser = Wanted::parse, help_heading = OUTPUT)]
     property: Option<Wanted>,
-    /// The seed is one of `sim --client`
-    #[cfg(servers)]
-    #[arg(long, conflicts_with_all = crate::seeds::OPTION_NAMES, help_heading = crate::help::LIBRARY)]
-    #[arg(conflicts_with = "description")]
-    client: bool,
 }
 
 /// Runs the command.

@@ -62,13 +62,13 @@ pub(crate) struct SimArgs {
     verbose: bool,
     #[command(flatten)]
     output: Output,
-    #[command(flatten)]
-    seed_options: SeedOptions,
     /// Simulate Leasehold's complete library, with simulated servers, instead of a model of it
     #[cfg(servers)]
     #[arg(long, conflicts_with_all = OPTION_NAMES, conflicts_with = "file")]
     #[arg(help_heading = crate::help::LIBRARY)]
     client: bool,
+    #[command(flatten)]
+    seed_options: SeedOptions,
     #[command(subcommand)]
     pub(crate) merge: Option<Merge>,
 }

@@ -166,7 +166,10 @@ impl ProgramArgs {
             "No work was seen. Print a line at each step, and name it with --work.".to_owned()
         }));
         notes.extend((!found.is_empty()).then(|| {
-            format!("`leasehold test` explains what these runs have found: {}.", found.join(", "))
+            format!(
+                "`leasehold test` explains the errors and warnings of these runs: {}.",
+                found.join(", ")
+            )
         }));
         notes.extend(
             other_servers::warning(&others.found)

@@ -119,7 +119,7 @@ pub(crate) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
 fn validate(args: &ValidateArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Failure> {
     if args.description.is_some() && args.traces.iter().all(|it| files::seed(args, it).is_none()) {
         print_warning(
-            "--description is ignored: it is for seeds, and a trace has its own settings; `leasehold replay` confirms a fix",
+            "--description is ignored, as is any --property: they are for seeds, and a trace has its own settings; `leasehold replay` confirms a fix",
         );
     }
     if args.nodes.is_empty() && args.connection.is_given() {

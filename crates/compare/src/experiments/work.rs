@@ -120,7 +120,8 @@ pub(super) fn during_renewal(evidence: Evidence<'_>) -> Option<Observation> {
     let others = [Hazard::WorksAfterExpiry, Hazard::WorksAfterRefusedRenewal, Hazard::RenewerDies];
     ends(evidence).is("on_failure").then(|| match waits_for_renewal(evidence) {
         true if others.into_iter().all(|hazard| evidence.lacks(hazard)) => {
-            Observation::seen(FIELD, "waits", "the work stood still during a delayed renewal")
+            Observation::assumed(FIELD, "waits", "the work stood still during a delayed renewal; if it times the next one from the reply, and not \
+                 from the request, add renewer = [\"sleep\", \"extend\"] to [lifecycle]")
         }
         false if evidence.run(delay_one_renewal()).is_some() => {
             Observation::seen(FIELD, "runs", "the work went on during a delayed renewal")

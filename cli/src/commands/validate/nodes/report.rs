@@ -110,11 +110,11 @@ pub(super) fn report(
     report.text(
         "--json lists every check. `leasehold doctor --node URL` checks the servers' settings.",
     );
+    report.text(verdict.sentence());
     if verdict == Verdict::Passed && !failures.is_empty() {
         report
             .text("These servers allow what is reproduced above: it is the lock that needs a fix.");
     }
-    report.text(verdict.sentence());
     report
 }
 
