@@ -193,6 +193,7 @@ def compare(program: Path, row: Row) -> list[str]:
         tested = test(program, row, saved)
         own_problems = usage_problems if row.untrue is None else claim_problems
         problems = [*gaps(row, tested), *own_problems(row, tested)]
+        if row.name == RECIPE:
             with TESTS:
                 problems += recipes.broken_promises(row.driver, saved)
         return problems
