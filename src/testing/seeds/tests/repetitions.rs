@@ -53,8 +53,8 @@ fn a_deadlock_on_a_key_with_an_id_can_be_replayed() {
     let result = check(seeds(1).time_limit(ms(1_000)), None, move |sim| {
         let key = format!("order:{}", ids.fetch_add(1, Relaxed));
         let process = sim.process(|it| async move {
-            let _guard = it.client().acquire(&*key).await?;
-            Ok(it.client().acquire(&*key).await.is_ok())
+            let _guard = it.client().acquire(&key).await?;
+            Ok(it.client().acquire(&key).await.is_ok())
         });
         async { Ok(process.await.map(drop)?) }
     });
