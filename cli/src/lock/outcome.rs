@@ -13,6 +13,10 @@ use crate::exit::{ExitStatus, Failure};
 use crate::layout::printable;
 use crate::report::{Level, Report, coloured};
 
+/// The cautions which say that the verdict is not for the value in the file.
+const IGNORING_A_FIELD: [&str; 3] =
+    ["contradicting_fields", "margin_not_kept", "retries_not_checked"];
+
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Outcome {
     pub(crate) file: String,
@@ -188,7 +192,11 @@ impl Outcome {
 
     fn add_names<T: Serialize>(&self, report: &mut Report<T>) {
         let names = |severity| self.with(severity).map(|it| it.named.failure.id().to_owned());
-        let cautions = self.assumption.iter().chain(&self.cautions).map(Caution::id);
+        // The errors may be those of another lock than the user meant, so a name would not do.
+        let (replaced, others): (Vec<_>, Vec<_>) =
+            self.cautions.iter().partition(|it| IGNORING_A_FIELD.contains(&it.id().as_str()));
+        replaced.into_iter().for_each(|it| report.finding(Level::Warning, labelled(it), ""));
+        let cautions = self.assumption.iter().chain(others).map(Caution::id);
         report.names(Level::Warning, "", names(Severity::Warning).chain(cautions));
         let allowed = names(Severity::Allowed).chain(self.allowed_cautions.iter().map(Caution::id));
         report.names(Level::Note, "allowed by the file: ", allowed);

@@ -116,3 +116,9 @@ fn no_pass_denies_what_a_warning_beside_it_says() {
         "partly checked: two_holders was not found",
     );
 }
+
+#[test]
+fn a_failure_says_which_value_of_its_file_was_ignored() {
+    let fields = "lifecycle.work_ends = 'on_failure'\nlifecycle.on_failure = 'continue'";
+    lock(&[HOME_MADE, JOINS, fields]).expect("check lock.toml", 1, "'continue' contradicts");
+}
