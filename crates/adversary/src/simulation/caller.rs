@@ -47,9 +47,10 @@ pub(super) enum Reaction {
 impl Caller {
     /// Returns whether the command has succeeded, if it ends.
     pub(super) async fn run(self, worker: &mut Worker) -> bool {
-        for _ in 0..self.jobs.unwrap_or(1) {
+        let jobs = self.jobs.or(worker.job.mutant.map(|mutant| mutant.jobs())).unwrap_or(1);
+        for number in 1..=jobs {
             if self.renews_first {
-                worker.vote(&[Verb::Renew]).await;
+                worker.ask_all(&[Verb::Renew]).await;
             }
             let is_granted = self.acquire(worker).await;
             let is_done = is_granted && worker.work_and_release().await;
@@ -65,11 +66,11 @@ impl Caller {
                 Reaction::Exits => return false,
                 Reaction::Hangs => pending().await,
                 Reaction::RenewsForEver => loop {
-                    worker.vote(&[Verb::Renew]).await;
+                    worker.ask_all(&[Verb::Renew]).await;
                     worker.sleep(worker.job.ttl / 4).await;
                 },
             }
-            if self.jobs.is_none() {
+            if self.jobs.is_none() && number == jobs {
                 return is_done;
             }
             worker.sleep(BREAK).await;

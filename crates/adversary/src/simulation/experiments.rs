@@ -6,8 +6,9 @@ use leasehold_model::description::{Description, Library};
 
 use super::Program;
 use super::caller::Caller;
-use super::job::{Job, Mistake};
+use super::job::Job;
 use super::machine::Load;
+use super::mistakes::Mistake;
 use crate::log::{MS, SECOND};
 
 /// `leasehold-compare` links to a build of this crate without tests, whose types are others than ours. So orders and logs

@@ -10,8 +10,11 @@ use tokio::task::spawn_local;
 
 use super::machine::Side;
 use super::script::call_to_redis;
+use super::truth::{Fact, Holder};
 use super::world::World;
-use crate::log::{Call, Event, Hint, MS, Micros, NEVER, Operation, Request, SECOND, Stored, Token};
+use crate::log::{
+    Call, Effect, Event, Hint, MS, Micros, NEVER, Operation, Request, SECOND, Stored, Token,
+};
 use crate::scheduler::{Decision, Message, Outage, Point, Tampering};
 
 /// The token that a program uses for all its leases, if it has only one.
@@ -92,20 +95,28 @@ pub(super) struct Command {
     pub(super) verb: Verb,
     pub(super) key: String,
     pub(super) token: Token,
+    pub(super) holder: Holder,
     pub(super) ttl: Micros,
 }
 
-/// Why a request has no answer.
+/// What a client learns from one server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(super) enum Answer {
+    Agreed,
+    /// Somebody else has the key.
+    Denied,
+    Missing,
     /// The server has answered with an error.
-    Refused,
-    /// The connection has failed, or the client has given up.
+    Error,
+    /// The connection has ended.
     Lost,
+    TimedOut,
+    /// The connection was refused.
+    Unreachable,
 }
 
-/// Whether the server has agreed.
-pub(super) type Reply = Result<bool, Failure>;
+/// `Err` has the answer of a server that has not agreed.
+type Reply = Result<(), Answer>;
 
 /// Closes the client's end of a connection, also if its process is killed.
 struct HangUp(Rc<Cell<bool>>);
@@ -123,7 +134,7 @@ pub(super) async fn ask(
     node: usize,
     command: Command,
     timeout: Micros,
-) -> Reply {
+) -> Answer {
     world.await_core(id).await;
     let client = HangUp(Rc::default());
     let connection = world.connect() + node as u32;
@@ -138,10 +149,10 @@ pub(super) async fn ask(
     let reply = tokio::select! {
         biased;
         reply = &mut served => reply.unwrap(),
-        () = gives_up => return Err(Failure::Lost),
+        () = gives_up => return Answer::TimedOut,
     };
     world.await_core(id).await;
-    reply
+    reply.err().unwrap_or(Answer::Agreed)
 }
 
 /// The proxy's side of one connection.
@@ -165,7 +176,11 @@ impl Link {
             self.world.record(self.id, Event::Connected);
         }
         if matches!(outage, Some(Outage::Down | Outage::Refuses)) {
-            return Err(Failure::Lost);
+            return Err(if outage == Some(Outage::Down) {
+                Answer::Lost
+            } else {
+                Answer::Unreachable
+            });
         }
         let reply = self.handle(&command).await;
         self.world.update(|scheduler, run| {
@@ -192,7 +207,7 @@ impl Link {
                 request.is_abandoned = tampering.loses_reply;
                 has_brief_rival = self.tamper(&tampering, command);
             } else if decision == Decision::Refuse {
-                return Err(Failure::Refused);
+                return Err(Answer::Error);
             }
         }
         self.wait(MS).await;
@@ -253,7 +268,7 @@ impl Link {
         request: &Request,
         call: Option<&Call>,
         entries: &[usize],
-    ) -> Result<Decision, Failure> {
+    ) -> Result<Decision, Answer> {
         loop {
             let decision = self.world.update(|scheduler, run| {
                 let message = Message {
@@ -272,7 +287,7 @@ impl Link {
             });
             match decision {
                 Decision::Hold(until) => self.wait(until - self.world.now()).await,
-                Decision::Reset => return Err(Failure::Lost),
+                Decision::Reset => return Err(Answer::Lost),
                 Decision::Ignore => return std::future::pending().await,
                 Decision::Deliver
                 | Decision::Intercept
@@ -298,6 +313,7 @@ impl Link {
                 Some(self.stored(token, if rival.is_brief { BRIEF_RIVAL } else { LASTING_RIVAL }));
             let event = Event::Rival { node: self.node, key: command.key.clone(), database: 0 };
             self.world.record(self.id, event);
+            self.world.truth.borrow_mut().owners.remove(&self.node);
         }
         self.world.put_key(self.node, &command.key, key);
         rival.is_some_and(|rival| rival.is_brief)
@@ -316,6 +332,39 @@ impl Link {
         Stored { tokens: vec![token], content: token.into(), expires, is_deadline: false }
     }
 
+    /// Notes what a command has really done, and to whose key.
+    fn note_facts(&self, &Command { verb, holder, .. }: &Command, request: &Request) {
+        let truth = &mut *self.world.truth.borrow_mut();
+        let owner = truth.owners.get(&self.node).copied();
+        let effect = request.effect();
+        let is_foreign = request.before.is_some() && owner != Some(holder);
+        let is_attempt = matches!(verb, Verb::SetNx | Verb::SetNxPx);
+        let is_renewal = verb.hint() == Hint::Expires || verb == Verb::RenewOrCreate;
+        let facts = [
+            (Fact::DeletedOthersKey, is_foreign && effect == Effect::Removed),
+            (
+                Fact::ChangedOthersKey,
+                is_foreign && !matches!(effect, Effect::None | Effect::Removed),
+            ),
+            (
+                Fact::DeniedByOwnKey,
+                is_foreign && is_attempt && owner.is_some_and(|(id, _)| id == self.id),
+            ),
+            (
+                Fact::RenewalAfterRelease,
+                is_renewal && truth.releases.contains(&(self.node, holder)),
+            ),
+            (Fact::RenewalStoredKey, is_renewal && effect == Effect::Added),
+            (Fact::KeyWithoutTtl, request.after.as_ref().is_some_and(|key| key.expires == NEVER)),
+        ];
+        truth.facts.extend(facts.into_iter().filter_map(|(fact, holds)| holds.then_some(fact)));
+        if matches!(effect, Effect::Added | Effect::Replaced) {
+            truth.owners.insert(self.node, holder);
+        } else if verb.hint() == Hint::Deletes {
+            truth.releases.insert((self.node, holder));
+        }
+    }
+
     /// Runs a command at the server. Returns its reply, and its entry in the log.
     fn run(&self, command: &Command, mut request: Request) -> (Reply, usize) {
         let world = &self.world;
@@ -324,14 +373,16 @@ impl Link {
             request.needs_cache && world.nodes_without_scripts.borrow().contains(&self.node);
         let (after, reply) = if is_unknown {
             request.error = Some("NOSCRIPT".to_owned());
-            (request.before.clone(), Err(Failure::Refused))
+            (request.before.clone(), Err(Answer::Error))
         } else {
             let own = self.stored(command.token, command.ttl);
             let (after, has_agreed) = command.verb.apply(request.before.clone(), own);
-            (after, Ok(has_agreed))
+            let refusal = if request.before.is_some() { Answer::Denied } else { Answer::Missing };
+            (after, has_agreed.then_some(()).ok_or(refusal))
         };
         world.put_key(self.node, &command.key, after.clone());
         request.after = after;
+        self.note_facts(command, &request);
         let seen = request.before.iter().chain(&request.after).map(|key| (self.id, key.tokens[0]));
         world.seen_tokens.borrow_mut().extend(seen);
         request.token = self.presented(command);

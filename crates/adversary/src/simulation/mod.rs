@@ -5,29 +5,37 @@
 //!
 //! - A `script` is a few requests on a lock and on data, for the tests of schedules. Faults never hit it.
 //! - A `job` has a renewer and steps of work. Its requests meet faults on their `link`, and its `machine` stalls.
-//!   `seeds` draws both, and checks the verdicts.
+//!   `seeds` draws both, and checks the verdicts. `mutants` changes each of the job's `decisions`, and compares the
+//!   verdicts with the `truth` under `random_faults`.
 
 mod caller;
+mod decisions;
 mod earned;
 mod experiments;
 mod instances;
 mod job;
 mod link;
 mod machine;
+mod mistakes;
+mod mutants;
 mod pairs;
+mod random_faults;
 mod recovery;
 mod reduced;
 mod script;
 mod seeds;
 mod tests;
+mod truth;
 mod world;
 
 use std::sync::{Mutex, OnceLock};
 
 use crate::log::{MS, Micros, SECOND};
 use crate::{Harness, Hazard, Log, Options, Order, Player, Progress, Task};
-use job::{Job, Mistake};
+use job::Job;
 use machine::Load;
+use mistakes::Mistake;
+use truth::Truth;
 use world::{Data, World};
 
 /// Whether a simulated job has a mistake with this hazard. Tests in `seeds` and `recovery` show that each is found.
@@ -51,6 +59,8 @@ pub(crate) struct Program {
     pub(crate) options: Options,
     /// Those that were simulated so far.
     pub(crate) runs: Mutex<Vec<(Order, Log)>>,
+    /// What has really happened in each of those runs.
+    truths: Mutex<Vec<Truth>>,
     /// How many runs were over when the user first heard of a schedule that is left out.
     told_after: OnceLock<usize>,
 }
@@ -85,6 +95,7 @@ impl Program {
             releases_on_error: false,
             options,
             runs: Mutex::default(),
+            truths: Mutex::default(),
             told_after: OnceLock::new(),
         }
     }
@@ -118,7 +129,8 @@ impl Player for Program {
             return Ok(Log::default());
         }
         let mut runs = self.runs.lock().unwrap();
-        let log = World::play(self, order, runs.len());
+        let (log, truth) = World::play(self, order, order.scheduler(), runs.len());
+        self.truths.lock().unwrap().push(truth);
         runs.push((order.clone(), log.clone()));
         Ok(log)
     }

@@ -9,7 +9,8 @@ use leasehold_compare::{Basis, Learned};
 use leasehold_model::description::Library;
 
 use super::experiments::{correct, learned};
-use super::job::{Job, Mistake};
+use super::job::Job;
+use super::mistakes::Mistake;
 use super::seeds::needs_majority;
 use crate::campaign::parallel::in_parallel;
 

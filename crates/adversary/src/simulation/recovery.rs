@@ -4,8 +4,9 @@ use leasehold_history::Severity;
 
 use super::Program;
 use super::caller::{Caller, Reaction};
-use super::job::{Job, Mistake};
+use super::job::Job;
 use super::machine::Load;
+use super::mistakes::Mistake;
 use crate::campaign::parallel::IS_SINGLE_THREADED;
 use crate::log::{MS, NEVER, SECOND};
 use crate::profile::play::Play;
@@ -17,6 +18,7 @@ pub(super) fn job(caller: Caller) -> Job {
         caller,
         mistake: None,
         second_mistake: None,
+        mutant: None,
         ttl: 2 * SECOND,
         steps: 8,
         pace: 100 * MS,

@@ -15,8 +15,9 @@ use leasehold::testing::rng::Rng;
 
 use super::Program;
 use super::caller::Caller;
-use super::job::{Job, Mistake};
+use super::job::Job;
 use super::machine::Load;
+use super::mistakes::Mistake;
 use crate::campaign::parallel::{IS_SINGLE_THREADED, in_parallel};
 use crate::campaign::stored_runs::plan_text;
 use crate::guesses::thresholds::OUTPUT_LAG;
@@ -154,6 +155,7 @@ fn draw_job(rng: &mut Rng, mistake: Option<Mistake>) -> Job {
         caller: Caller::default(),
         mistake,
         second_mistake: None,
+        mutant: None,
         ttl,
         steps: (length / pace) as usize,
         pace,
@@ -236,7 +238,7 @@ fn test_seed(seed: u64, shows_runs: bool) -> Tested {
 }
 
 /// A run in two lines: its plan with its judgement, and its events with their milliseconds and copies.
-fn story(order: &Order, log: &Log, judged: &str) -> String {
+pub(super) fn story(order: &Order, log: &Log, judged: &str) -> String {
     let plan = order.play.as_ref().map_or("undisturbed".to_owned(), |play| plan_text(&play.plan));
     let mut text = format!("{plan} | {:?} at {} | {judged}\n   ", log.end, log.until / MS);
     for entry in &log.entries {

@@ -13,6 +13,7 @@ use super::Program;
 use super::job::{Job, Worker};
 use super::machine::{Machine, Side};
 use super::script::Thread;
+use super::truth::{Fact, Holder, Truth};
 use crate::Order;
 use crate::log::{End, Event, Key, Log, Micros, NEVER, Standstill, Stored, Token, Verified};
 use crate::runtime::{ANALYSIS_INTERVAL, TICK, note_stall};
@@ -46,6 +47,7 @@ pub(super) struct World {
     began: Instant,
     pub(super) run: RefCell<RunState>,
     scheduler: RefCell<Box<dyn Scheduler>>,
+    pub(super) truth: RefCell<Truth>,
     /// By the IDs of the copies.
     pub(super) processes: RefCell<Vec<Process>>,
     /// By server and key. An expired key stays until the next request for it.
@@ -67,7 +69,12 @@ pub(super) struct World {
 
 impl World {
     #[expect(clippy::disallowed_methods, reason = "the clock is paused")]
-    pub(super) fn play(program: &Program, order: &Order, number: usize) -> Log {
+    pub(super) fn play(
+        program: &Program,
+        order: &Order,
+        scheduler: Box<dyn Scheduler>,
+        number: usize,
+    ) -> (Log, Truth) {
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let runtime = builder.enable_time().start_paused(true).build().unwrap();
         LocalSet::new().block_on(&runtime, async {
@@ -83,7 +90,8 @@ impl World {
                 nodes: program.options.servers,
                 began: Instant::now(),
                 run: RefCell::new(RunState::new(order.copies(), locks.unwrap_or_default())),
-                scheduler: RefCell::new(order.scheduler()),
+                scheduler: RefCell::new(scheduler),
+                truth: RefCell::default(),
                 processes: RefCell::new((0..order.copies()).map(|_| Process::default()).collect()),
                 locks: RefCell::default(),
                 nodes_without_scripts: RefCell::default(),
@@ -102,7 +110,7 @@ impl World {
                 spawn_local(Thread::new(&world, 0).beat(item));
             }
             world.tick().await;
-            world.finish(program)
+            (world.finish(program), world.truth.take())
         })
     }
 
@@ -200,6 +208,22 @@ impl World {
 
     pub(super) fn put_key(&self, node: usize, key: &str, stored: Option<Stored>) {
         self.locks.borrow_mut().extend(stored.map(|stored| ((node, key.to_owned()), stored)));
+    }
+
+    pub(super) fn note(&self, fact: Fact) {
+        self.truth.borrow_mut().facts.insert(fact);
+    }
+
+    /// A job does a step of work, for which it needs this key.
+    pub(super) fn note_step(&self, holder: Holder, key: &str) {
+        let (truth, keys, now) = (&mut *self.truth.borrow_mut(), self.locks.borrow(), self.now());
+        truth.steps.entry(holder).or_default().push(now);
+        let own = keys.iter().filter(|((node, name), stored)| {
+            name == key && stored.expires > now && truth.owners.get(node) == Some(&holder)
+        });
+        if 2 * own.count() <= self.nodes {
+            truth.facts.insert(Fact::WorkWithoutKey);
+        }
     }
 
     /// Starts a thread that ends with its process.
