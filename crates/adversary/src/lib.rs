@@ -41,6 +41,7 @@
 //! | conflict | two requests on the same key, table or server of HTTP, of which one may write |
 //! | survey | a run that no check judges, and that tells which holds need not be played |
 //! | scenario | the plans that look for some hazards; an *optional* one can find hazards, but makes none clean |
+//! | cell | one answer to one request at some servers, in the table of faults; a *follow-up* also disturbs what that provokes |
 //! | void | a run that does not count, because it has not hit or its schedule has upset the program |
 //! | spoilt | a run that is void, and for which a stall may be to blame; it is repeated |
 //! | caveat | what a run says of a hazard in place of a plain "clean": why it is not checked, or a remark |
@@ -70,7 +71,7 @@ mod simulation;
 
 pub use analysis::observed::{Experiment, Observed, Sent};
 pub use analysis::timeline::{Moment, MomentKind, Row, Timeline};
-pub use campaign::{Options, Player, Progress, Task, test, test_with_experiments};
+pub use campaign::{Options, Player, Progress, Task, test, test_if};
 pub use disturbances::Disturbance;
 pub use guesses::template::template;
 pub use inference::test_runner::{CommandWords, TestRunner};
@@ -81,6 +82,7 @@ pub use measure::{KeptRun, RunLogs, Truth, logs};
 pub use plan::harness::Harness;
 pub use plan::hazard::Hazard;
 pub use plan::pose::Pose;
+pub use plan::table::{Answer, Cell, Share};
 pub use plan::trigger::Trigger;
 pub use plan::{Fault, Plan, PlanFile, Role, Step};
 pub use profile::play::Play;
@@ -89,7 +91,9 @@ pub use profile::work::{Work, check_work_regex};
 pub use profile::{Lock, Profile};
 pub use results::allowance::Allowance;
 pub use results::conclusion::{Assessment, Conclusion, Headline, Policy, Required};
-pub use results::{Coverage, Explored, Finding, Outcome, Refusal, Results, Scope, Verdict};
+pub use results::{
+    CellResult, Coverage, Explored, Finding, Outcome, Refusal, Results, Scope, Verdict,
+};
 pub use runtime::{Backend, CopyHandle, Endpoints, MAX_EVENTS, Runtime, Servers};
 pub use schedule::Schedule;
 pub use scheduler::{Control, Order};

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::Sides;
 use crate::fields::has_described_ttl;
-use crate::rules::{ACQUIRE_TIMEOUT, Rule, rule};
+use crate::rules::{ACQUIRE_TIMEOUT, LIBRARY, RENEWAL_RELEASES, Rule, rule};
 
 /// How a finding of `test` relates to the verdict of `check`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -55,7 +55,11 @@ pub(crate) fn all(sides: Sides<'_>) -> Vec<Finding> {
 
 fn finding(sides: Sides<'_>, hazard: Hazard, scope: Scope, found: &adversary::Finding) -> Finding {
     let (rule, (relation, reason)) = match rule(hazard, found.has_stored_key, sides.file) {
-        Ok(rule) => {
+        Ok(mut rule) => {
+            if hazard == Hazard::TwoHolders && found.plan.delays_release() {
+                rule.suspects =
+                    vec![sides.file.get(RENEWAL_RELEASES).map_or(LIBRARY, |_| RENEWAL_RELEASES)];
+            }
             let relation = relation(sides, &rule, &found.plan);
             (rule, relation)
         }
@@ -113,7 +117,7 @@ fn missing_fault(fault: adversary::Fault, description: &Description) -> Option<&
         // Other clients, and messages that are late or lost. To the servers, a killed client has lost all of them.
         Steal | Busy | Refusal | Reset | ReplyLoss | ReplyDelay | Hold | Late | Delay
         | Partition | Down | Kill | SlowReply | Outage | Blackout | Lag | Linger | ShortOutage
-        | Overdue => None,
+        | Overdue | JustInTime | LongHold => None,
         // These end within the lease. They only make the work longer, which may take any time in the model.
         Stall | ShortStall => None,
     }

@@ -50,12 +50,16 @@ pub fn obstacle(profile: &Profile, library: Library) -> Option<(String, &'static
     Some((format!("{seen}. A description cannot state that"), USE_TEST))
 }
 
-/// The description of a program that was tested with [its experiments](crate::experiments_for). With another library than
-/// `custom`, it has only what the caller decides.
+/// The description of a program that was tested. With another library than `custom`, it has only what the caller decides.
+/// `plan_of` gives the file in which the plan of a finding was saved.
 ///
 /// # Errors
 /// Why there is none, and what to do.
-pub fn learn(results: &Results, library: Library) -> Result<Learned, (String, &'static str)> {
+pub fn learn(
+    results: &Results,
+    library: Library,
+    plan_of: &dyn Fn(Hazard) -> Option<String>,
+) -> Result<Learned, (String, &'static str)> {
     obstacle(&results.profile, library).map_or(Ok(()), Err)?;
     let mut fields = observe(results);
     if fields.is_empty() {
@@ -67,6 +71,14 @@ pub fn learn(results: &Results, library: Library) -> Result<Learned, (String, &'
     fields.retain(|it| is_free(it.field, library));
     if library != Library::Custom {
         use_default_timeouts(&mut fields, library);
+    }
+    for field in &mut fields {
+        field.comment.extend(
+            field
+                .hazard
+                .and_then(plan_of)
+                .map(|file| format!("; `leasehold test --replay {file}` shows the harm")),
+        );
     }
     let errors = errors(results);
     let text = text(&fields, &errors, library);

@@ -27,7 +27,7 @@ use leasehold_adversary::Results;
 use leasehold_model::verdict::{Status, Verdict};
 use serde::Serialize;
 
-pub use experiments::{Basis, Observation, experiments_for};
+pub use experiments::{Basis, Observation};
 pub use fields::{Field, Standing};
 pub use file::DescriptionFile;
 pub use findings::{Finding, Relation};

@@ -14,6 +14,7 @@ pub(crate) const RENEW_EVERY: &str = "renew_every";
 pub(crate) const RENEWER: &str = "lifecycle.renewer";
 pub(crate) const CANCEL: &str = "options.cancel";
 pub(crate) const ACQUIRE_TIMEOUT: &str = "timeouts.acquire";
+pub(crate) const RENEWAL_RELEASES: &str = "calls.renewal_releases";
 const STOP: &str = "lifecycle.stop";
 const WORK_ENDS: &str = "lifecycle.work_ends";
 const RETRIES: &str = "calls.retries";

@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::description::Described;
 use super::other_servers::OtherServer;
 use super::summary::{Entry, Summary, status_of, verdict_of};
+use super::table::{self, JsonCell};
 use crate::exit::ExitStatus;
 
 #[derive(Serialize)]
@@ -25,6 +26,7 @@ pub(super) struct Json<'a> {
     hazards: Vec<HazardResult<'a>>,
     notes: Vec<String>,
     other_servers: &'a [OtherServer],
+    faults: Vec<JsonCell<'a>>,
     explored: Option<Explored>,
     schedules: Option<&'a Coverage>,
     runs: usize,
@@ -138,6 +140,7 @@ pub(super) fn of<'a>(summary: &Summary<'a>) -> Json<'a> {
         hazards: summary.entries.iter().map(|entry| hazard(summary, entry)).collect(),
         notes: summary.all_notes(),
         other_servers: summary.other_servers,
+        faults: table::json(results),
         explored: results.explored,
         schedules: results.coverage.as_ref(),
         runs: results.runs,

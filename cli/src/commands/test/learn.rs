@@ -1,8 +1,8 @@
 //! `leasehold init -- COMMAND`: runs a program as `test` does, to learn its description.
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
-use leasehold_adversary::{Profile, Verdict};
-use leasehold_compare::{Basis, Observation, experiments_for, learn, obstacle};
+use leasehold_adversary::{Profile, Scope, Verdict};
+use leasehold_compare::{Basis, Observation, learn, obstacle};
 use leasehold_model::description::Library;
 use leasehold_world::counted;
 use serde_json::json;
@@ -11,7 +11,7 @@ use super::args::{Settings, TestArgs};
 use super::other_servers::{self, Consent, OtherServers};
 use super::summary::Summary;
 use super::text::shown;
-use super::{play, selection};
+use super::{plans, play, selection};
 use crate::commands::init::Draft;
 use crate::exit::{ExitStatus, Failure};
 use crate::progress::stop_on_signal;
@@ -116,12 +116,14 @@ impl ProgramArgs {
         let mut others = OtherServers::configured(&test, &servers);
         other_servers::warn_of_unknown_variables(std::slice::from_ref(&others));
         consent.obtain(&others.found)?;
-        let choose = |profile: &Profile| {
-            obstacle(profile, library).is_none().then(|| experiments_for(profile))
-        };
-        let results = play(args, &test, &servers, &stop, (&mut consent, &mut others), &choose)?;
+        let is_suitable = |profile: &Profile| obstacle(profile, library).is_none();
+        let results =
+            play(args, &test, &servers, &stop, (&mut consent, &mut others), &is_suitable)?;
 
-        let plans = Default::default();
+        let plans = plans::save(&test, None, &results)?;
+        let plan_of = |hazard| {
+            plans.get(&(hazard, Scope::Program)).map(|file| shown(&file.to_string_lossy()))
+        };
         let summary = Summary::new(args, &test, &results, &plans, &others.found, None);
         let learned = match summary.refusal() {
             _ if results.is_interrupted => {
@@ -132,7 +134,7 @@ impl ProgramArgs {
                 reason,
                 "name the lock with --key, or its work with --work. `leasehold test` has further options",
             )),
-            None => learn(&results, library),
+            None => learn(&results, library, &plan_of),
         };
         let learned = match learned {
             Ok(learned) => learned,

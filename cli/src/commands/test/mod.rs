@@ -27,6 +27,7 @@ mod selection;
 mod server;
 mod session;
 mod summary;
+mod table;
 mod terminal;
 mod termination;
 mod text;
@@ -37,8 +38,7 @@ mod worker;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 
-use leasehold_adversary::{End, Experiment, Headline, Options, Profile, Refusal, Results, Servers};
-use leasehold_compare::experiments_for;
+use leasehold_adversary::{End, Headline, Options, Profile, Refusal, Results, Servers};
 use leasehold_world::counted;
 
 use crate::ci::publishing;
@@ -93,11 +93,7 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
         let descriptions = Descriptions::check(descriptions, &stop, args.quiet || args.json)?;
         let mut ended = Vec::new();
         for ((test, servers), mut others) in tests.iter().zip(&servers).zip(others) {
-            let is_observed = test.settings.description.is_some() && !test.is_replay();
-            let choose = |profile: &Profile| {
-                Some(if is_observed { experiments_for(profile) } else { Vec::new() })
-            };
-            let results = play(args, test, servers, &stop, (&mut consent, &mut others), &choose)?;
+            let results = play(args, test, servers, &stop, (&mut consent, &mut others), &|_| true)?;
             let plans = plans::save(test, save.as_deref(), &results)?;
             let described = descriptions.compare(test, &results);
             let summary =
@@ -138,7 +134,7 @@ fn play(
     servers: &Servers,
     stop: &AtomicBool,
     others: (&mut Consent, &mut OtherServers),
-    choose_experiments: &dyn Fn(&Profile) -> Option<Vec<Experiment>>,
+    is_suitable: &dyn Fn(&Profile) -> bool,
 ) -> Result<Results, Failure> {
     let keeper =
         args.keep_logs.as_deref().map(|folder| Keeper::new(&test.folder_in(folder))).transpose()?;
@@ -147,8 +143,7 @@ fn play(
     let workers = Workers::new(test, servers, keeper.as_ref(), stop, others, progress)?;
     let options =
         Options { fails_fast: args.fail_fast, plays_all_holds: args.all_holds, ..test.options() };
-    let results =
-        leasehold_adversary::test_with_experiments(&workers, &options, choose_experiments);
+    let results = leasehold_adversary::test_if(&workers, &options, is_suitable);
     drop(workers);
     let mut results = results?;
     keeper.map(|keeper| keeper.finish(&results.profile)).transpose()?;

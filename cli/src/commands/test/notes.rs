@@ -6,8 +6,8 @@ use leasehold_adversary::{Coverage, Deployment, Verdict};
 use leasehold_history::words::list;
 use leasehold_world::counted;
 
-use super::other_servers;
 use super::summary::{Entry, Summary};
+use super::{other_servers, table};
 
 impl Summary<'_> {
     /// The schedules that were played, unless all of the user's checks have failed.
@@ -118,6 +118,9 @@ impl Summary<'_> {
             }));
         }
         notes.extend(self.note_on_failovers());
+        let has_failed_fast =
+            self.args.fail_fast && self.entries.iter().any(|entry| entry.is_error());
+        notes.extend(table::gap(self.results).filter(|_| !has_failed_fast));
         if self.results.runs_collide {
             notes
                 .push("two runs at a time disturbed each other, so the runs took turns".to_owned());

@@ -7,7 +7,7 @@ use leasehold_history::words::list;
 use serde::Serialize;
 
 use super::summary::{Entry, Summary, share_fix, verdict_of};
-use super::{pass, race};
+use super::{pass, race, table};
 use crate::exit::ExitStatus;
 use crate::layout::printable_quote;
 use crate::report::{Level, Report, coloured, uncoloured};
@@ -72,6 +72,7 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
             ]
         };
         report.table(["hazard", "verdict", "why"], others.map(row));
+        table::add_to(&mut report, summary.results);
     }
     if has_passed {
         report.text(summary.assumed());

@@ -9,20 +9,12 @@ use crate::{Fault, Role, Step};
 /// When the last fault of a plan ended. `None` while one is still to come or goes on, and if one lasts for good.
 pub(crate) fn end_of_faults(play: &Play, log: &Log) -> Option<Micros> {
     log.fired(play.plan.steps.len().checked_sub(1)?)?;
+    play.plan.steps.iter().all(|step| step.number.is_some()).then_some(())?;
     let mut going_on = 0;
     let mut end = 0;
     for (at, event) in log.events() {
         if let Event::Fault { fault, .. } = event {
-            let is_instant = matches!(
-                fault,
-                Fault::Busy
-                    | Fault::Amnesia
-                    | Fault::Scripts
-                    | Fault::Refusal
-                    | Fault::Reset
-                    | Fault::ReplyLoss
-            );
-            going_on += i32::from(!is_instant);
+            going_on += i32::from(!is_instant(*fault));
             end = at;
         } else if matches!(event, Event::Resumed)
             || event.request().is_some_and(|request| request.fault == Some(Fault::Overdue))
@@ -32,6 +24,19 @@ pub(crate) fn end_of_faults(play: &Play, log: &Log) -> Option<Micros> {
         }
     }
     (going_on == 0).then_some(end)
+}
+
+/// Whether a fault is over with the request that it meets.
+pub(crate) fn is_instant(fault: Fault) -> bool {
+    matches!(
+        fault,
+        Fault::Busy
+            | Fault::Amnesia
+            | Fault::Scripts
+            | Fault::Refusal
+            | Fault::Reset
+            | Fault::ReplyLoss
+    )
 }
 
 /// Whether a correct program may have to wait for a key to expire after this fault. An attempt that has not run leaves
@@ -51,7 +56,9 @@ fn time_to_recover(play: &Play) -> Micros {
     let usual = if !profile.is_service() {
         profile.duration - profile.lead
     } else if lock.is_kept() {
-        lock.longest(|lease| lease.first_step) + profile.work.pace
+        // A leader must also keep its next lease for a whole TTL.
+        let term = lock.interval.and(lock.ttl).unwrap_or(0).min(lock.longest(|lease| lease.length));
+        lock.longest(|lease| lease.first_step) + profile.work.pace + term
     } else {
         lock.longest(|lease| lease.length).max(lock.period.unwrap_or(0))
     };
@@ -69,7 +76,8 @@ pub(crate) fn has_had_time_to_recover(play: &Play, log: &Log) -> bool {
     match end_of_faults(play, log) {
         Some(end) => log.has_had(time, end),
         None => {
-            log.has_had(2 * time + SHORT_OUTAGE, log.faults().next_back().map_or(0, |(at, ..)| at))
+            let last_fault = log.fired(play.plan.steps.len().saturating_sub(1));
+            log.has_had(2 * time + SHORT_OUTAGE, last_fault.map_or(0, |(at, _)| at))
         }
     }
 }

@@ -160,10 +160,15 @@ impl<'a> Tracker<'a> {
         } else {
             ""
         };
+        let end = if lease.is_released && lease.let_go.is_some() {
+            "its release"
+        } else {
+            "the lease had ended"
+        };
         let kind = if happens_without_fault { Lapse::Overruns } else { Lapse::GoesOn };
         self.add(kind, step, &lease.key, || {
             format!(
-                "{} of work in the {} after the lease had ended, such as {}{remark}",
+                "{} of work in the {} after {end}, such as {}{remark}",
                 counted(count, "step"),
                 duration(step.at - lease.until),
                 quoted(step.event)

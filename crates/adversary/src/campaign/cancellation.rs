@@ -4,23 +4,18 @@
 use super::Campaign;
 use super::runner::Player;
 use crate::guesses::thresholds::OUTPUT_LAG;
-use crate::log::{Log, Micros};
+use crate::log::Micros;
 use crate::oracles::hang_up::time_awaited;
-use crate::oracles::judgement::{Judgement, judge};
+use crate::oracles::judgement::Judgement;
 use crate::profile::play::Play;
 use crate::{Fault, Plan, Profile, Role, Step};
 
 impl<P: Player> Campaign<'_, P> {
-    /// Judges a run with faults. One that rests on a cancelled renewal counts only if no timeout explains the hang-up.
-    pub(super) fn judge_with_hang_up(&self, play: &Play, log: &Log) -> Judgement {
-        let mut judgement = judge(play, log);
+    /// Makes a run void that rests on a cancelled renewal, if a timeout may explain the hang-up.
+    pub(super) fn rule_out_timeout(&self, play: &Play, judgement: &mut Judgement) {
         if judgement.cancelled_after.is_some_and(|wait| !self.awaits_renewal_beyond(wait, play)) {
             judgement.void_as_timed_out(play);
         }
-        if judgement.void.is_none() {
-            self.keep_held_renewal(play, log);
-        }
-        self.with_earlier_grant(play, log, judgement)
     }
 
     /// Whether the client is seen to await a renewal for clearly longer than `wait`, if that comes early in its job.

@@ -1,14 +1,15 @@
 //! A whole test: learns the program, plays schedules and faults, and gives each hazard a verdict.
 //!
-//! Read `undisturbed` (learning), `scenarios` (which faults to play), `playing` (how often, and what they prove) and
-//! `tally` (what several runs add up to), in this order. `runner` starts the runs.
+//! Read `undisturbed` (learning), `scenarios` and `table` (which faults to play), `playing` (how often, and what they
+//! prove) and `tally` (what several runs add up to), in this order. `runner` starts the runs.
 
 mod cancellation;
+mod cells;
 mod choice;
 mod exclusion;
-mod experiments;
 mod explore;
 mod first_run;
+mod follow_ups;
 mod next_run;
 mod optional;
 pub(crate) mod parallel;
@@ -20,11 +21,13 @@ mod refusal;
 mod renewals;
 mod replay;
 mod rivals;
+mod rows;
 mod runner;
 mod scenarios;
 mod schedules;
 #[cfg(test)]
 pub(crate) mod stored_runs;
+mod table;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -33,16 +36,14 @@ mod unconditional;
 mod undisturbed;
 mod without_work;
 
-use std::sync::Mutex;
-
 use crate::inference::service::longest_ttl;
 use crate::inference::{Hints, with_roles};
 use crate::log::{Log, Micros};
 use crate::oracles::judgement::judge;
+use crate::oracles::requirements::Program;
 use crate::profile::play::Play;
 use crate::results::{Outcome, Results, Scope, Verdict};
-use crate::{Allowance, Experiment, Harness, Hazard, Observed, PlanFile, Profile};
-use explore::explore;
+use crate::{Allowance, Harness, Hazard, PlanFile, Profile};
 use runner::Runner;
 pub use runner::{Player, Progress};
 use tally::{Tally, interrupted};
@@ -96,42 +97,37 @@ pub enum Task {
 /// # Errors
 /// The first error of `player`.
 pub fn test<P: Player>(player: &P, options: &Options) -> Result<Results, P::Error> {
-    test_with_experiments(player, options, &|_| Some(Vec::new()))
+    test_if(player, options, &|_| true)
 }
 
-/// Like [`test()`], but also plays the experiments that `choose` names for the first tested lock, once the program is
-/// learned. If that returns `None`, no faults are played at all.
+/// Like [`test()`], but plays no faults unless the program `is_suitable`, once it is learned.
 ///
 /// # Errors
 /// The first error of `player`.
-pub fn test_with_experiments<P: Player>(
+pub fn test_if<P: Player>(
     player: &P,
     options: &Options,
-    choose: Chooser<'_>,
+    is_suitable: &dyn Fn(&Profile) -> bool,
 ) -> Result<Results, P::Error> {
     let campaign = Campaign::new(player, options);
-    let results = campaign.run(choose);
+    let results = campaign.run(is_suitable);
     Ok(Results { runs: campaign.runner.finish()?, ..results })
 }
-
-type Chooser<'a> = &'a dyn Fn(&Profile) -> Option<Vec<Experiment>>;
 
 /// One test of one program, with all its runs.
 pub(crate) struct Campaign<'a, P: Player> {
     pub(crate) runner: Runner<'a, P>,
     pub(crate) options: &'a Options,
-    /// The runs of scenarios in which a held renewal has met the release.
-    held_renewals: Mutex<Vec<Observed>>,
 }
 
 impl<'a, P: Player> Campaign<'a, P> {
     fn new(player: &'a P, options: &'a Options) -> Self {
-        Campaign { runner: Runner::new(player, options), options, held_renewals: Mutex::default() }
+        Campaign { runner: Runner::new(player, options), options }
     }
 
     /// Plays the phases of a test. Undisturbed runs come first, because all else is planned from what they show. Faults
     /// come last, because the runs before decide which keys are tested as locks.
-    fn run(&self, choose: Chooser<'_>) -> Results {
+    fn run(&self, is_suitable: &dyn Fn(&Profile) -> bool) -> Results {
         let mut results = Results::default();
         let mut logs = self.learn(&mut results);
         // The user's checks come first: they need no proven lock, and they stand if there is none.
@@ -140,8 +136,8 @@ impl<'a, P: Player> Campaign<'a, P> {
         self.settle_locks(&mut logs, &contended, &mut results);
         proof::carry_over(&guesses, &mut results);
         self.try_next_run(&logs, &mut results.profile);
-        if let Some(experiments) = choose(&results.profile) {
-            self.play_faults_and_experiments(&logs, &experiments, &mut results);
+        if is_suitable(&results.profile) {
+            self.play_faults(&logs, &mut results);
         }
         self.add_unconditional_lock(&logs, &mut results);
         self.conclude(&mut results);
@@ -170,9 +166,6 @@ impl<'a, P: Player> Campaign<'a, P> {
             Task::Scenarios | Task::Explore(_) => {
                 self.play_scenarios(&profile, undisturbed, results);
             }
-        }
-        if let Task::Explore(depth) = self.options.task {
-            explore(self, &profile, depth, results);
         }
     }
 
@@ -247,6 +240,11 @@ impl<'a, P: Player> Campaign<'a, P> {
             has_copies: self.runner.has_copies(),
             harness: Some(&self.options.harness),
         }
+    }
+
+    /// What is known about the lock with this index, for planning its faults.
+    fn program<'p>(&self, profile: &'p Profile, lock: usize) -> Program<'p> {
+        Program { profile, lock: &profile.locks[lock], longest_ttl: self.longest_ttl(profile) }
     }
 
     /// The longest TTL whose expiry a scenario waits for, which follows from `--timeout`. If the user's checks take the

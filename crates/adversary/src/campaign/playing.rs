@@ -1,6 +1,11 @@
 //! Plays the scenarios of a test, each until enough of its runs have hit, and turns their runs into outcomes.
 
-use super::Campaign;
+use std::collections::BTreeMap;
+
+use leasehold_history::Severity;
+
+use super::cells::report_cells;
+use super::follow_ups::follow_ups;
 use super::parallel::{both, in_parallel};
 use super::progress::News;
 use super::recovery::without_failing_the_test;
@@ -8,11 +13,12 @@ use super::rivals::{refute_rivals, rests_on_rival, stale_rival};
 use super::runner::{Player, Progress};
 use super::scenarios::{Scenario, agenda};
 use super::tally::{ROUNDS, Tally};
+use super::{Campaign, Task};
 use crate::oracles::void::Void;
 use crate::profile::Apart;
 use crate::profile::play::Play;
-use crate::results::{Outcome, Results, Scope, Verdict};
-use crate::{Fault, Hazard, Profile};
+use crate::results::{CellResult, Outcome, Results, Scope, Verdict};
+use crate::{Fault, Finding, Hazard, Profile};
 
 /// If jobs vary in length, a defect may show only in some undisturbed runs. This many further ones are played then.
 const MORE_UNDISTURBED: usize = 4;
@@ -28,7 +34,11 @@ impl<P: Player> Campaign<'_, P> {
         results: &mut Results,
     ) {
         let scenarios = self.playable_scenarios(profile, results);
-        let mut tallies = self.play_side_by_side(profile, &scenarios, &mut undisturbed);
+        let mut played = self.play_side_by_side(profile, &scenarios, &mut undisturbed);
+        if let Task::Explore(depth) = self.options.task {
+            results.explored = Some(self.explore(profile, depth, &mut played));
+        }
+        let (scenarios, mut tallies): (Vec<_>, Vec<_>) = played.into_iter().unzip();
         let stale_rivals = refute_rivals(profile, &scenarios, &mut tallies);
         self.acquit_fenced_holders(profile, &scenarios, &mut tallies, results);
         for (scenario, tally) in scenarios.iter().zip(&mut tallies) {
@@ -37,6 +47,7 @@ impl<P: Player> Campaign<'_, P> {
         self.confirm_incidental_findings(profile, &undisturbed, &scenarios, &mut tallies);
         self.report_scenarios(&scenarios, &tallies, &stale_rivals, results);
         self.report_undisturbed(&undisturbed, results);
+        report_cells(&scenarios, &tallies, results);
     }
 
     /// The scenarios of all locks under test, in the order in which they should start. A hazard that needs no run gets
@@ -47,6 +58,9 @@ impl<P: Player> Campaign<'_, P> {
             let agenda = agenda(profile, lock, self.longest_ttl(profile));
             results.add_for(lock, agenda.outcomes);
             scenarios.extend(agenda.scenarios);
+            results.table.extend(agenda.cells.into_iter().map(|(cell, omission)| {
+                (cell, omission.map_or(CellResult::Missed, |reason| CellResult::LeftOut { reason }))
+            }));
         }
         let most_copies = if self.runner.has_copies() { self.options.jobs } else { 1 };
         for dropped in scenarios.extract_if(.., |it| it.plans[0].others >= most_copies) {
@@ -57,14 +71,15 @@ impl<P: Player> Campaign<'_, P> {
         scenarios
     }
 
-    /// Plays up to `--jobs` scenarios at a time, and returns the tally of each. The further undisturbed runs are played
-    /// meanwhile. A test may take minutes, so the user hears of a finding as soon as its scenario has ended.
+    /// Plays up to `--jobs` scenarios at a time, each cell with its follow-ups, and returns them with their tallies.
+    /// The further undisturbed runs are played meanwhile. A test may take minutes, so the user hears of a finding as
+    /// soon as its scenario has ended.
     fn play_side_by_side(
         &self,
         profile: &Profile,
         scenarios: &[Scenario],
         undisturbed: &mut Tally,
-    ) -> Vec<Tally> {
+    ) -> Vec<(Scenario, Tally)> {
         let news = News::new(self, profile);
         news.tell(None, undisturbed);
         self.runner.player.show(Progress::Left(self.time_to_play(profile)));
@@ -72,15 +87,21 @@ impl<P: Player> Campaign<'_, P> {
         let play = |scenario: &Scenario| {
             let tally = self.play_scenario(profile, scenario);
             news.tell(Some(scenario), &tally);
+            let mut further = follow_ups(self.program(profile, scenario.lock), scenario, &tally);
+            further.retain(|it| {
+                scenarios.iter().all(|known| (known.lock, &known.plans) != (it.lock, &it.plans))
+            });
+            let tallies =
+                in_parallel(&further, further.len(), |it| self.play_scenario(profile, it));
             self.runner.player.show(Progress::Done);
-            tally
+            [(scenario.clone(), tally)].into_iter().chain(further.into_iter().zip(tallies))
         };
         let threads = if self.runner.is_serial() { 1 } else { self.options.jobs };
-        let ((), tallies) = both(
+        let ((), played) = both(
             || self.add_undisturbed_runs(profile, undisturbed),
             || in_parallel(scenarios, threads, play),
         );
-        tallies
+        played.into_iter().flatten().collect()
     }
 
     /// Plays further runs without faults, for the hazards that show in those. If jobs vary in length, only a long one
@@ -103,7 +124,7 @@ impl<P: Player> Campaign<'_, P> {
     ///
     /// We hold the reply to the release while we listen for such a complaint, and for Redisson that is just about its
     /// timeout. A line about that timeout does not come after a shorter hold, but a complaint about the renewal does.
-    fn play_scenario(&self, profile: &Profile, scenario: &Scenario) -> Tally {
+    pub(super) fn play_scenario(&self, profile: &Profile, scenario: &Scenario) -> Tally {
         let tally = self.play_until_hit(profile, scenario);
         let tally = self.confirm_with_other_plans(profile, scenario, &tally).unwrap_or(tally);
         if !tally.is_in_doubt(Hazard::RenewalAfterOwnRelease) || !tally.seen.is_empty() {
@@ -142,17 +163,13 @@ impl<P: Player> Campaign<'_, P> {
     /// If all runs of a round miss, as when the job ends before the renewal that was to be held, the next round tries
     /// the scenario's next plan. A run that is void only because the machine has stalled is no miss.
     fn play_until_hit(&self, profile: &Profile, scenario: &Scenario) -> Tally {
-        let aims: Vec<Hazard> = scenario.aims.iter().map(|(hazard, _)| *hazard).collect();
-        // An optional scenario looks for work without a lease, under whichever name.
-        let wanted = if aims.is_empty() { vec![Hazard::WorksAfterExpiry] } else { aims.clone() };
         let mut tally = Tally::default();
         let mut missed_plans = 0;
         for round in 0..ROUNDS {
             if is_finished(scenario, &tally, round, missed_plans) {
                 break;
             }
-            let plan = scenario.plans[missed_plans % scenario.plans.len()].clone();
-            let play = Play { wanted: wanted.clone(), ..Play::new(profile, scenario.lock, plan) };
+            let play = scenario.play(profile, &scenario.plans[missed_plans % scenario.plans.len()]);
             // A spare run saves time if the scenario is slow, or has already been played twice in vain.
             let has_spare_run = (scenario.is_slow || round > 1) && !self.runner.is_serial();
             let missing_hits = scenario.hits.saturating_sub(tally.hits());
@@ -161,13 +178,16 @@ impl<P: Player> Campaign<'_, P> {
             self.repeat(&play, runs, &mut tally);
             missed_plans += usize::from(tally.misses() - earlier_misses == runs);
         }
-        self.confirm(profile, &mut tally, ROUNDS, |hazard| aims.contains(&hazard));
+        self.confirm(profile, &mut tally, ROUNDS, |hazard| scenario.aims_at(hazard));
         tally
     }
 
     /// Confirms the findings that scenarios have shown once without aiming at them, as all findings of optional ones
     /// are. That costs runs, so it is skipped for a hazard that is already found after an event that is at least as
     /// likely. For example, two holders after a SIGTERM are still confirmed if the known ones need a long pause.
+    ///
+    /// One mistake shows in many cells. So a cell's finding is confirmed only if its hazard is not found at all, and at
+    /// first only in the cell with the likeliest and shortest plan.
     fn confirm_incidental_findings(
         &self,
         profile: &Profile,
@@ -175,15 +195,53 @@ impl<P: Player> Campaign<'_, P> {
         scenarios: &[Scenario],
         tallies: &mut [Tally],
     ) {
-        let seen = tallies.iter().chain([undisturbed]).flat_map(|tally| &tally.seen);
-        let found = seen.filter(|(_, (finding, count))| *count > 1 && !finding.is_allowed);
-        let found: Vec<_> = found.map(|(hazard, (it, _))| (*hazard, it.plan.trigger().0)).collect();
-        in_parallel(scenarios.iter().zip(tallies), scenarios.len(), |(scenario, tally)| {
-            let (trigger, _) = scenario.plans[0].trigger();
-            let is_found =
-                |hazard| found.iter().any(|(known, after)| *known == hazard && *after <= trigger);
-            self.confirm(profile, tally, ROUNDS, |it| !scenario.aims_at(it) && !is_found(it));
-        });
+        let mut best_cells = BTreeMap::new();
+        for (index, tally) in
+            tallies.iter().enumerate().filter(|(index, _)| scenarios[*index].cell.is_some())
+        {
+            for (hazard, (Finding { plan, is_allowed, severity, .. }, _)) in &tally.seen {
+                let rank =
+                    (*severity != Severity::Error, plan.trigger().0, plan.steps.len(), index);
+                best_cells
+                    .entry((*hazard, *is_allowed))
+                    .and_modify(|best| *best = rank.min(*best))
+                    .or_insert(rank);
+            }
+        }
+        for is_first_round in [true, false] {
+            let seen = tallies.iter().chain([undisturbed]).flat_map(|tally| &tally.seen);
+            let found = seen.filter(|(_, (_, count))| *count > 1);
+            let found = Vec::from_iter(found.map(|(hazard, (it, _))| {
+                ((*hazard, it.is_allowed, it.severity), it.plan.trigger().0)
+            }));
+            in_parallel(
+                scenarios.iter().zip(&mut *tallies).enumerate(),
+                self.options.jobs,
+                |(index, (scenario, tally))| {
+                    let is_due = |hazard: Hazard, finding: &Finding| {
+                        let mut alike = found.iter().filter(|(kind, _)| {
+                            *kind == (hazard, finding.is_allowed, finding.severity)
+                        });
+                        let is_found = alike.any(|(_, after)| {
+                            scenario.cell.is_some() || *after <= finding.plan.trigger().0
+                        });
+                        let comes_first = scenario.cell.is_none()
+                            || best_cells
+                                .get(&(hazard, finding.is_allowed))
+                                .is_some_and(|best| best.3 == index);
+                        !scenario.aims_at(hazard) && !is_found && comes_first == is_first_round
+                    };
+                    let due = Vec::from_iter(
+                        tally
+                            .seen
+                            .iter()
+                            .filter(|(it, (finding, _))| is_due(**it, finding))
+                            .map(|(it, _)| *it),
+                    );
+                    self.confirm(profile, tally, ROUNDS, |hazard| due.contains(&hazard));
+                },
+            );
+        }
     }
 
     /// Adds the outcomes of all scenarios to the results. Of two equal outcomes the first is kept, so those of the
@@ -246,12 +304,21 @@ impl<P: Player> Campaign<'_, P> {
         };
         let missed = hazard_hidden_by_stalls(scenario, tally).map(|it| (it, Outcome::clean()));
         let outcomes = tally.findings().chain(scenario.aims.iter().chain(&missed).map(unseen));
-        if scenario.tests_recovery() && !self.runner.is_stopped() {
-            return outcomes
-                .map(|(hazard, outcome)| (hazard, without_failing_the_test(outcome)))
-                .collect();
-        }
-        outcomes.collect()
+        let soften = |(hazard, outcome): (Hazard, Outcome)| {
+            let is_incidental =
+                scenario.cell.is_some() && !scenario.aims_at(hazard) && outcome.finding.is_some();
+            let is_minor =
+                scenario.tests_recovery() || hazard == Hazard::NeverRecovers || is_incidental;
+            (
+                hazard,
+                if is_minor && !self.runner.is_stopped() {
+                    without_failing_the_test(outcome)
+                } else {
+                    outcome
+                },
+            )
+        };
+        outcomes.map(soften).collect()
     }
 }
 
@@ -259,14 +326,14 @@ impl<P: Player> Campaign<'_, P> {
 /// the lock's connection counts towards those, since another would only do the same. Some scenarios end sooner:
 ///
 /// - One with a schedule ends at its first finding, or after two rounds.
-/// - An optional one cannot make a hazard clean, so it is repeated only if the machine has spoilt all its runs.
+/// - An optional one cannot make a hazard clean, so each of its plans is played once, unless the machine spoils the run.
 /// - Any other ends if it has shown all its aims, or if each plan has missed for a reason that lies in the program.
 fn is_finished(scenario: &Scenario, tally: &Tally, round: usize, missed_plans: usize) -> bool {
     let has_enough_runs = tally.hits() + tally.void_runs(Void::BlockedWork) >= scenario.hits;
     let ends_sooner = if scenario.plans[0].schedule.is_some() {
         round > 1 || !tally.seen.is_empty()
     } else if scenario.aims.is_empty() {
-        !tally.is_spoilt()
+        !tally.is_spoilt() && (missed_plans == 0 || missed_plans >= scenario.plans.len())
     } else {
         let has_shown_all = scenario.aims.iter().all(|(aim, _)| tally.seen.contains_key(aim));
         let has_tried_all = missed_plans >= scenario.plans.len();
@@ -282,8 +349,11 @@ fn is_finished(scenario: &Scenario, tally: &Tally, round: usize, missed_plans: u
 fn hazard_hidden_by_stalls(scenario: &Scenario, tally: &Tally) -> Option<Hazard> {
     let hazard = match &scenario.plans[0] {
         plan if plan.schedule.is_some() => Hazard::TwoHolders,
+        plan if plan.has(Fault::LongHold) => Hazard::RenewalAfterOwnRelease,
         plan if plan.has(Fault::Pause) => Hazard::WorksAfterPause,
         _ => Hazard::WorksAfterExpiry,
     };
-    (scenario.aims.is_empty() && tally.is_spoilt()).then_some(hazard)
+    let is_optional = !scenario.tests_recovery()
+        && scenario.aims.iter().all(|(aim, _)| *aim == Hazard::NeverRecovers);
+    (is_optional && tally.is_spoilt()).then_some(hazard)
 }

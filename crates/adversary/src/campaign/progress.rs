@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use leasehold_history::Severity;
 
-use super::rivals::rests_on_rival;
+use super::rivals::{may_be_fenced, rests_on_rival};
 use super::runner::{Player, Progress, locked};
 use super::scenarios::{Scenario, agenda};
 use super::tally::Tally;
@@ -120,7 +120,7 @@ impl<'a, P: Player> News<'a, P> {
             }
         }
         for ((hazard, rival), finding) in &*found {
-            let may_be_fenced = !*is_unfenced && Hazard::WORK_AFTER_LOSS.contains(hazard);
+            let may_be_fenced = !*is_unfenced && may_be_fenced(*hazard, finding);
             let may_be_poor_rival = rival.is_some_and(|lock| !real_rivals.contains(&lock));
             if !may_be_fenced && !may_be_poor_rival && announced.insert(*hazard) {
                 self.campaign.announce(*hazard, finding);

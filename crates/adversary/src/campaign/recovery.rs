@@ -5,47 +5,30 @@ use leasehold_history::Severity;
 use super::Campaign;
 use super::choice::{Choice, choose, first};
 use super::runner::Player;
-use super::scenarios::{Planner, Scenario, at_attempt};
+use super::scenarios::{Planner, at_attempt};
 use crate::analysis::recovery::may_cost_ttl;
 use crate::guesses::thresholds::OUTPUT_LAG;
 use crate::log::{Event, Events, Log, Micros};
 use crate::oracles::judgement::{Judgement, judge};
 use crate::oracles::recovery::must_go_on;
+use crate::oracles::requirements::Aim;
 use crate::profile::play::Play;
 use crate::results::{Outcome, Verdict};
-use crate::{Fault, Hazard, Plan, Role, Step};
+use crate::{Fault, Hazard, Role, Step};
 
 impl Planner<'_> {
-    /// Plays each kind of fault once: a denial, an error, an outage, a timeout, a lost key, a pause and a failed
-    /// release. A service with a single job only gets those that may leave its renewer running.
+    /// Plays the faults that end and are not in the table: a pause, a blackout, and a single late attempt. A service with
+    /// a single job only gets the last, which may leave its renewer running.
     pub(super) fn demand_recovery(&mut self) {
         let lock = self.lock;
-        let at_renewal = choose(lock, |lease| lease.renewals > 0, |_| true);
         let at_work =
             choose(lock, |lease| lease.steps > 0 && lease.first_step < lease.length, |_| true);
-        let at_release = choose(lock, |lease| lease.is_released, |_| true);
-        let mut faults = vec![(at_renewal, Fault::Amnesia, Role::Renew)];
         let must_go_on = must_go_on(self.profile, lock);
-        if must_go_on {
-            faults.extend(
-                [Fault::Busy, Fault::Refusal, Fault::ShortOutage]
-                    .map(|fault| (Some(first(lock)), fault, Role::Acquire)),
-            );
-            // An error of the work's own request may skip the stop of the renewer. That shows only if the lease
-            // survives, which it does not in a blackout.
-            let needs_outage = at_work.is_none() || !self.profile.data_nodes.is_empty();
-            faults.extend([
-                (at_work, Fault::Pause, Role::Work),
-                (at_work, Fault::Blackout, Role::Work),
-                (at_renewal.filter(|_| needs_outage), Fault::ShortOutage, Role::Renew),
-                (at_release, Fault::Refusal, Role::Release),
-            ]);
-        } else {
+        if !must_go_on {
             self.without_fault(Hazard::NeverRecovers);
-        }
-        for (choice, fault, role) in faults {
-            if let Some(choice) = choice {
-                self.add_recovery(&[Hazard::NeverRecovers], choice, Step::first(fault, role));
+        } else if let Some(choice) = at_work {
+            for fault in [Fault::Pause, Fault::Blackout] {
+                self.add_recovery(&[Hazard::NeverRecovers], choice, Step::first(fault, Role::Work));
             }
         }
         let mut hazards = Vec::from_iter(must_go_on.then_some(Hazard::NeverRecovers));
@@ -55,23 +38,29 @@ impl Planner<'_> {
             (may_renew && self.program.expires_in_time().is_ok())
                 .then_some(Hazard::RenewerNeverStops),
         );
-        self.add_recovery(&hazards, first(lock), at_attempt(Fault::Overdue));
+        let later = self.later_leases().into_iter().map(|(skip, _)| Choice { skip, ..first(lock) });
+        for choice in Vec::from_iter([first(lock)].into_iter().chain(later)) {
+            self.add_recovery(&hazards, choice, at_attempt(Fault::Overdue));
+        }
     }
 
-    /// Adds a scenario with one fault, unless the program might then wait for a key that does not expire in time.
-    fn add_recovery(&mut self, hazards: &[Hazard], choice: Choice, step: Step) {
-        if let (true, Err(obstacle)) = (may_cost_ttl(&step), self.program.expires_in_time()) {
+    /// Adds a scenario with one fault that only asks whether the work goes on.
+    pub(super) fn add_recovery(&mut self, hazards: &[Hazard], choice: Choice, step: Step) {
+        self.add(
+            hazards.iter().map(|hazard| self.aim_at_recovery(*hazard, step)).collect(),
+            choice,
+            &[step],
+        );
+    }
+
+    /// No run can show a recovery if the program might have to wait for a key that does not expire in time.
+    pub(super) fn aim_at_recovery(&self, hazard: Hazard, step: Step) -> (Hazard, Aim) {
+        match self.program.expires_in_time() {
             // With the user's checks in place of steps, the hazard shares the reason of all others that need a TTL.
-            let obstacle = Outcome { is_out_of_reach: !self.profile.ignores_work, ..obstacle };
-            self.agenda.outcomes.extend(hazards.iter().map(|hazard| (*hazard, obstacle.clone())));
-        } else if !hazards.is_empty() {
-            let aims = hazards
-                .iter()
-                .map(|&hazard| (hazard, self.program.aim(hazard).unwrap_or_else(|unseen| unseen)));
-            let plan = Plan::alone(choice.skip, &[step]);
-            self.agenda
-                .scenarios
-                .push(Scenario { aims: aims.collect(), ..Scenario::optional(self.index, plan) });
+            Err(obstacle) if may_cost_ttl(&step) => {
+                (hazard, Err(Outcome { is_out_of_reach: !self.profile.ignores_work, ..obstacle }))
+            }
+            Ok(_) | Err(_) => (hazard, self.program.aim(hazard).or_else(Ok)),
         }
     }
 }
@@ -100,7 +89,8 @@ impl<P: Player> Campaign<'_, P> {
         mut judgement: Judgement,
     ) -> Judgement {
         let hazard = Hazard::RenewerNeverStops;
-        let is_open = play.wanted.contains(&hazard)
+        let is_open = play.plan.has_late_attempt()
+            && play.wanted.contains(&hazard)
             && judgement.findings.iter().all(|(found, _)| *found != hazard);
         if let Some(delay) = earlier_delay(play, log).filter(|_| is_open) {
             let mut earlier = Play { wanted: vec![hazard], ..play.clone() };

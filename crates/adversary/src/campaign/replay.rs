@@ -32,7 +32,7 @@ impl<P: Player> Campaign<'_, P> {
             let mut tally =
                 if play.plan.is_plain() { undisturbed.clone() } else { Tally::default() };
             for run in runs.iter().filter(|run| has_known_renewals(&play, run)) {
-                tally.add(&play.plan, self.judge_with_hang_up(&play, run));
+                tally.add(&play.plan, self.judge_fully(&play, run));
             }
             Ok(self.finish_replay(&play, file.hazard, tally))
         });
@@ -175,7 +175,7 @@ fn play_of(profile: &Profile, file: &PlanFile) -> Result<Play, Outcome> {
     {
         return Err(Outcome::without_copies(reason));
     }
-    Ok(Play { profile: profile.clone(), lock, plan: file.plan(), wanted: vec![file.hazard] })
+    Ok(Play { wanted: vec![file.hazard], ..Play::new(profile, lock, file.plan()) })
 }
 
 /// How many runs of a saved plan must hit before its hazard is clean. If jobs vary in length, a single run may disturb

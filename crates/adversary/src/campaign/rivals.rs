@@ -9,8 +9,8 @@ use super::runner::Player;
 use super::scenarios::Scenario;
 use super::tally::{ROUNDS, Tally};
 use crate::analysis::Run;
-use crate::guesses::thresholds::{PACES_AT_WORK, STEPS};
-use crate::log::Log;
+use crate::guesses::thresholds::{PACES_AT_WORK, SLOW_START, STEPS};
+use crate::log::{Effect, Events, Log, Micros};
 use crate::oracles::judgement::{Judgement, judge};
 use crate::oracles::stalls::has_heavy_stalls;
 use crate::oracles::void::Void;
@@ -53,7 +53,7 @@ impl<P: Player> Campaign<'_, P> {
         for lock in (0..profile.locks.len()).filter(|lock| profile.locks[*lock].is_chosen) {
             results.profile.locks[lock].fencing = fencing(lock, scenarios, tallies);
         }
-        in_parallel(scenarios.iter().zip(tallies), scenarios.len(), |(scenario, tally)| {
+        in_parallel(scenarios.iter().zip(tallies), self.options.jobs, |(scenario, tally)| {
             let fencing = results.profile.locks[scenario.lock].fencing;
             self.acquit_if_fenced(fencing, profile, scenario.lock, &scenario.plans[0], tally);
         });
@@ -85,7 +85,7 @@ impl<P: Player> Campaign<'_, P> {
             return;
         }
         for (hazard, (finding, _)) in tally.seen.clone() {
-            if !Hazard::WORK_AFTER_LOSS.contains(&hazard) || finding.plan.is_plain() {
+            if !may_be_fenced(hazard, &finding) || finding.plan.is_plain() {
                 continue;
             }
             let after_pause =
@@ -157,7 +157,7 @@ impl<P: Player> Campaign<'_, P> {
     fn play_beside_successor(&self, profile: &Profile, finding: &Finding) -> Succession {
         let mut plan = Plan { others: 1, ..finding.plan.clone() };
         // The key is only deleted and not given to a rival, so that the second copy can take it.
-        for step in plan.steps.iter_mut().filter(|step| step.fault == Fault::Steal) {
+        for step in plan.steps.iter_mut().filter(|step| step.removes_key()) {
             step.fault = Fault::Amnesia;
         }
         let play = Play::new(profile, finding.lock, plan);
@@ -171,6 +171,48 @@ impl<P: Player> Campaign<'_, P> {
         first_runs.find(|it| *it != Succession::HolderStops).unwrap_or(Succession::HolderStops)
     }
 
+    /// Whether a waiter that has replaced the key of a rival in this run leaves that of a live copy alone, as it does if
+    /// the value is a deadline. The live holder must outlast the waiter, or the time that this has waited for the rival.
+    pub(super) fn spares_only_live_copies(&self, play: &Play, log: &Log) -> bool {
+        let lock = play.target();
+        let is_denial = matches!(
+            play.plan.steps[..],
+            [Step { fault: Fault::Steal | Fault::Busy, role: Role::Acquire, nodes: 0, .. }]
+        );
+        let can_meet = lock.exclusion == Exclusion::Excluded && self.runner.has_copies();
+        let Some((denied, _)) = log.fired(0).filter(|_| is_denial && can_meet) else {
+            return false;
+        };
+        let run = Run::new(play, log);
+        let mut requests = run.first().requests.iter();
+        let Some(takeover) =
+            requests.find(|it| it.follows_rival && it.request.effect() == Effect::Replaced)
+        else {
+            return false;
+        };
+        let live = Play::new(
+            &play.profile,
+            play.lock,
+            Plan { skip: play.plan.skip, ..Plan::together(&[]) },
+        );
+        let Some((log, _)) = self.unspoilt_runs(&live).next() else { return false };
+        let pair = Run::new(&live, &log);
+        let Some((asked, lease)) =
+            pair.attempt().zip(pair.first().leases(play.lock).nth(play.plan.skip))
+        else {
+            return false;
+        };
+        let waiter = &pair.others()[0];
+        let has_intruded = waiter.requests.iter().any(|it| {
+            it.request.key == lease.key
+                && lease.covers(it.at)
+                && matches!(it.request.effect(), Effect::Replaced | Effect::Removed)
+        });
+        let decided =
+            waiter.exit().unwrap_or(Micros::MAX).min(asked + SLOW_START * (takeover.at - denied));
+        !has_intruded && (decided < lease.until.min(log.until) || lock.has_deadline)
+    }
+
     /// The judged runs of a plan, without those that stalls of the machine have spoilt. A run is played only when the
     /// caller asks for the next item. Their number is limited, so that a machine which keeps stalling ends the search.
     fn unspoilt_runs(&self, play: &Play) -> impl Iterator<Item = (Log, Judgement)> {
@@ -181,6 +223,12 @@ impl<P: Player> Campaign<'_, P> {
         });
         runs.filter(|(_, judgement)| !judgement.is_spoilt())
     }
+}
+
+/// Whether a finding is late work that no other copy was there to stop.
+pub(super) fn may_be_fenced(hazard: Hazard, finding: &Finding) -> bool {
+    Hazard::WORK_AFTER_LOSS.contains(&hazard)
+        || hazard == Hazard::TwoHolders && finding.plan.delays_release()
 }
 
 /// Whether a second copy can be seen to take a lock over: the lock must keep it out, and steps must show who uses it.
@@ -277,7 +325,10 @@ pub(super) fn refute_rivals(
     for (scenario, tally) in
         scenarios.iter().zip(tallies).filter(|(scenario, _)| refuted.contains(&scenario.lock))
     {
-        tally.seen.retain(|hazard, _| !rests_on_rival(&scenario.plans[0], *hazard));
+        let hazards = Vec::from_iter(
+            tally.seen.keys().copied().filter(|it| rests_on_rival(&scenario.plans[0], *it)),
+        );
+        hazards.into_iter().for_each(|hazard| tally.dismiss(hazard));
     }
     refuted
 }

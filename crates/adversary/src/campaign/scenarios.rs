@@ -1,16 +1,16 @@
 //! Which plans to play against a lock, for the hazards that their oracles can look for.
 //!
-//! This file plans the faults at an acquisition and at a step of work. `renewals` has those at a renewal, `together`
-//! the plans for several copies, `recovery` the faults that end, and `optional` the scenarios that aim at no hazard.
+//! `table` plans the answers to requests. This file has the other faults against one copy, `renewals` the race with the
+//! release, `together` the plans for several copies, `recovery` the pauses that end, and `optional` the rest.
 
 use super::choice::{Choice, at_work, choose, first};
 use super::without_work::restrict;
 use crate::log::{Micros, SECOND};
-use crate::oracles::ORACLES;
 use crate::oracles::requirements::{Aim, Program};
-use crate::profile::{Exclusion, Lock, Profile, Sample};
+use crate::profile::play::Play;
+use crate::profile::{Lock, Profile, Sample};
 use crate::results::Outcome;
-use crate::{Fault, Hazard, Plan, Role, Step};
+use crate::{Cell, Experiment, Fault, Hazard, Plan, Role, Step};
 
 /// Runs that aim at some hazards.
 #[derive(Clone, Debug)]
@@ -24,13 +24,46 @@ pub(crate) struct Scenario {
     pub(crate) hits: usize,
     /// Whether a finding would come so late that its second run should not wait for the first.
     pub(crate) is_slow: bool,
+    /// The cell of the table that the scenario plays, or to which it adds faults.
+    pub(crate) cell: Option<Cell>,
+    /// Whether the work must go on after the faults, even if that is no aim.
+    pub(crate) watches_recovery: bool,
+    /// The name under which `init` reads one of its runs.
+    pub(crate) experiment: Option<Experiment>,
 }
 
 impl Scenario {
     /// An optional scenario: one run of a plan that aims at no hazard. It can find any hazard, but cannot make one
     /// clean.
     pub(super) fn optional(lock: usize, plan: Plan) -> Scenario {
-        Scenario { lock, aims: Vec::new(), plans: vec![plan], hits: 1, is_slow: false }
+        Scenario {
+            lock,
+            aims: Vec::new(),
+            plans: vec![plan],
+            hits: 1,
+            is_slow: false,
+            cell: None,
+            watches_recovery: false,
+            experiment: None,
+        }
+    }
+
+    /// A run with one of the scenario's plans.
+    pub(super) fn play(&self, profile: &Profile, plan: &Plan) -> Play {
+        let mut wanted = Vec::from_iter(self.aims.iter().map(|(hazard, _)| *hazard));
+        wanted.extend(
+            (self.watches_recovery && !self.aims_at(Hazard::NeverRecovers))
+                .then_some(Hazard::NeverRecovers),
+        );
+        if wanted.is_empty() && self.cell.is_none() {
+            // Most optional scenarios look for work without a lease, under whichever name.
+            wanted.push(if plan.has(Fault::LongHold) {
+                Hazard::RenewalAfterOwnRelease
+            } else {
+                Hazard::WorksAfterExpiry
+            });
+        }
+        Play { wanted, is_cell: self.cell.is_some(), ..Play::new(profile, self.lock, plan.clone()) }
     }
 
     pub(super) fn aims_at(&self, hazard: Hazard) -> bool {
@@ -39,12 +72,14 @@ impl Scenario {
 
     /// Whether the scenario only asks if the work goes on. Its runs say nothing about work without a lease.
     pub(super) fn tests_recovery(&self) -> bool {
-        self.aims_at(Hazard::NeverRecovers) || self.plans[0].has(Fault::Overdue)
+        self.cell.is_none()
+            && (self.aims_at(Hazard::NeverRecovers) || self.plans[0].has_late_attempt())
     }
 
     /// The key by which scenarios are sorted before they start, lowest first. Only a few can start at a time, so the
     /// test ends soonest if those begin that tend to take longest, counting the run that confirms a finding. For
-    /// example, a denied attempt waits for all of `--patience`, while a kill shows its result at once.
+    /// example, a denied attempt waits for all of `--patience`, while a kill shows its result at once. Of the other cells,
+    /// those with an aim are likeliest to find something, and come first.
     pub(crate) fn start_order(&self, profile: &Profile) -> u8 {
         let plan = &self.plans[0];
         let may_cost_lease = |step: &Step| {
@@ -56,13 +91,22 @@ impl Scenario {
         match last {
             Some(
                 (Fault::Steal, Role::Release, _)
-                | (Fault::Down | Fault::Steal, Role::Acquire, false),
+                | (
+                    Fault::Down | Fault::Steal | Fault::Partition | Fault::Outage,
+                    Role::Acquire,
+                    false,
+                )
+                | (Fault::LongHold, ..),
             ) => 0,
             _ if self.aims_at(Hazard::ReadBeforeLock) || plan.has(Fault::Overdue) => 0,
-            _ if waits_for_long_ttl && plan.has(Fault::SlowReply) => 0,
+            _ if waits_for_long_ttl && plan.has(Fault::JustInTime) => 0,
             Some((_, Role::Start, _)) if plan.others == 0 || !profile.is_service() => 1,
             _ if self.is_slow || waits_for_long_ttl => 1,
-            Some((Fault::Kill | Fault::Amnesia, ..)) => 3,
+            Some((Fault::Kill, ..)) => 5,
+            // Faults at an attempt have the most follow-ups, which can only begin afterwards.
+            _ if self.aims.is_empty() && self.cell.is_some() => {
+                3 + u8::from(plan.steps[0].role != Role::Acquire)
+            }
             _ => 2,
         }
     }
@@ -73,6 +117,8 @@ impl Scenario {
 pub(crate) struct Agenda {
     pub(crate) scenarios: Vec<Scenario>,
     pub(crate) outcomes: Vec<(Hazard, Outcome)>,
+    /// The table of faults, with the reason for each cell that is left out.
+    pub(crate) cells: Vec<(Cell, Option<&'static str>)>,
 }
 
 /// Builds the agenda of one lock.
@@ -97,17 +143,13 @@ pub(crate) fn agenda(profile: &Profile, index: usize, longest_ttl: Micros) -> Ag
         planner.leave_the_rest_unchecked();
         return planner.agenda;
     }
-    planner.faults_of_oracles();
+    planner.fill_table();
     planner.race_renewal_with_release();
-    planner.fail_renewals();
     planner.pause_work();
     planner.crash_holder();
-    planner.disturb_grant();
-    planner.deny_attempt();
-    planner.fail_servers();
+    planner.start_without_servers();
     planner.delay_cleanup();
     planner.flush_scripts();
-    planner.fail_one_server();
     planner.with_copies();
     planner.optional_scenarios();
     planner.demand_recovery();
@@ -118,37 +160,35 @@ pub(crate) fn agenda(profile: &Profile, index: usize, longest_ttl: Micros) -> Ag
 }
 
 impl Planner<'_> {
-    /// Adds a scenario for one copy with a single plan. See [`add_alternatives`](Self::add_alternatives).
-    fn add(&mut self, aims: Vec<(Hazard, Aim)>, choice: Choice, steps: &[Step]) {
-        self.add_alternatives(aims, choice, &[steps.to_vec()]);
+    /// Adds a [scenario](Self::scenario) with a single plan, unless no aim is left.
+    pub(super) fn add(&mut self, aims: Vec<(Hazard, Aim)>, choice: Choice, steps: &[Step]) {
+        let scenario = self.scenario(aims, choice, &[steps.to_vec()]);
+        self.agenda.scenarios.extend((!scenario.aims.is_empty()).then_some(scenario));
     }
 
-    /// Adds a scenario for one copy, whose `plans` are tried in turn until one hits. A hazard among the `aims` that no
-    /// run can show gets its outcome at once. If that leaves no aim, nothing is played.
-    pub(super) fn add_alternatives(
+    /// A scenario for one copy, whose `plans` are tried in turn until one hits. A hazard among the `aims` that no run can
+    /// show gets its outcome at once. If that leaves no aim, the scenario is optional.
+    pub(super) fn scenario(
         &mut self,
         aims: Vec<(Hazard, Aim)>,
         choice: Choice,
         plans: &[Vec<Step>],
-    ) {
-        let mut checkable = Vec::new();
+    ) -> Scenario {
+        let mut scenario = Scenario {
+            plans: plans.iter().map(|steps| Plan::alone(choice.skip, steps)).collect(),
+            ..Scenario::optional(self.index, Plan::default())
+        };
         for (hazard, aim) in aims {
             match aim {
-                Ok(outcome) => checkable.push((hazard, outcome)),
+                Ok(outcome) => scenario.aims.push((hazard, outcome)),
                 Err(outcome) => self.agenda.outcomes.push((hazard, outcome)),
             }
         }
-        if checkable.is_empty() {
-            return;
+        if !scenario.aims.is_empty() && !scenario.tests_recovery() {
+            scenario.hits = choice.hits;
+            scenario.is_slow = plans[0].iter().any(|step| self.takes_long(step));
         }
-        let is_slow = plans.iter().take(1).flatten().any(|step| self.takes_long(step));
-        self.agenda.scenarios.push(Scenario {
-            lock: self.index,
-            aims: checkable,
-            plans: plans.iter().map(|steps| Plan::alone(choice.skip, steps)).collect(),
-            hits: choice.hits,
-            is_slow,
-        });
+        scenario
     }
 
     /// Whether a fault shows its result so late that the run which would confirm a finding should start beside the
@@ -178,17 +218,6 @@ impl Planner<'_> {
     pub(super) fn without_fault(&mut self, hazard: Hazard) {
         let (Ok(outcome) | Err(outcome)) = self.program.aim(hazard);
         self.agenda.outcomes.push((hazard, outcome));
-    }
-
-    /// Adds a scenario for each hazard whose fault is the same for all programs, and is therefore named by its oracle.
-    fn faults_of_oracles(&mut self) {
-        for oracle in ORACLES {
-            for &hazard in oracle.hazards() {
-                if let Some(step) = oracle.fault(hazard) {
-                    self.add(vec![self.aim(hazard)], first(self.lock), &[step]);
-                }
-            }
-        }
     }
 
     /// Pauses the holder until its lease has ended, to see whether it works on. Each phase of a job gets a pause if it
@@ -225,45 +254,10 @@ impl Planner<'_> {
         self.add(at_grant, first(self.lock), &[at_attempt(Fault::Kill)]);
     }
 
-    /// For a hazard in which a job begins without a valid lease: chooses a lease whose job would be seen to begin, by
-    /// its steps or else by a line or write of its locked section. If there is none, the hazard is not checked.
-    fn aim_at_visible_job(&self, hazard: Hazard) -> ((Hazard, Aim), Choice) {
-        let has_work = self.lock.has_work();
-        let is_visible =
-            |lease: &Sample| if has_work { lease.steps > 0 } else { lease.shows_section };
-        let choice = choose(self.lock, |_| true, is_visible);
-        let aim = self.aim_unless(hazard, choice.is_none().then(|| self.program.no_work()));
-        (aim, choice.unwrap_or(first(self.lock)))
-    }
-
-    /// Loses the reply to a grant, to see whether the program leaves its own key to block the lock. Another scenario
-    /// delays that reply beyond the TTL, to see whether the work still begins.
-    fn disturb_grant(&mut self) {
-        let blocked = self.aim(Hazard::BlockedByOwnKey);
-        self.add(vec![blocked], first(self.lock), &[at_attempt(Fault::ReplyLoss)]);
-        let (starts_late, choice) = self.aim_at_visible_job(Hazard::StartsAfterExpiry);
-        self.add(vec![starts_late], choice, &[at_attempt(Fault::ReplyDelay)]);
-    }
-
-    /// Gives the lock to a rival before the program asks for it. One run shows whether the program then works anyway,
-    /// retries without a pause, or leaves its other keys locked.
-    fn deny_attempt(&mut self) {
-        let (works, choice) = self.aim_at_visible_job(Hazard::WorksAfterDenial);
-        let mut aims =
-            vec![works, self.aim(Hazard::RetriesWithoutPause), self.aim(Hazard::KeyLeft)];
-        // If jobs are too short for two copies to overlap, a denied copy must show that the lock keeps it out.
-        let is_short = self.lock.exclusion == Exclusion::Excluded && !self.lock.can_overlap();
-        aims.extend(is_short.then(|| self.aim(Hazard::TwoHolders)));
-        self.add(aims, choice, &[at_attempt(Fault::Steal)]);
-        self.repeat_without_majority(Fault::Steal);
-    }
-
-    /// Takes the servers away, to see whether the program then works without its lock. In one scenario they end the
-    /// connection at its attempt. In another they refuse connections from its start, so that it cannot even ask.
-    fn fail_servers(&mut self) {
-        let (fails_open, choice) = self.aim_at_visible_job(Hazard::FailsOpen);
-        self.add(vec![fails_open.clone()], choice, &[at_attempt(Fault::Down)]);
-        self.repeat_without_majority(Fault::Down);
+    /// Lets the servers refuse connections from the start, so that the program cannot even ask for its lock.
+    fn start_without_servers(&mut self) {
+        let lack = self.visible_job().is_none().then(|| self.program.no_work());
+        let fails_open = self.aim_unless(Hazard::FailsOpen, lack);
         let outage = Step::first(Fault::Outage, Role::Start);
         self.add(vec![fails_open], Choice { skip: 0, number: 1, hits: 1 }, &[outage]);
     }
@@ -282,42 +276,6 @@ impl Planner<'_> {
     fn flush_scripts(&mut self) {
         let flush = Step::first(Fault::Scripts, self.lock.cached_role().unwrap_or(Role::Acquire));
         self.add(vec![self.aim(Hazard::NeedsScriptCache)], first(self.lock), &[flush]);
-    }
-
-    /// Lets one of the lock's servers go down, and in another scenario fall silent. A majority is left, so the lock
-    /// should keep working.
-    fn fail_one_server(&mut self) {
-        for (hazard, fault) in
-            [(Hazard::NeedsAllNodes, Fault::Down), (Hazard::WaitsForAllNodes, Fault::Partition)]
-        {
-            let step = at_attempt(fault).at(self.servers_to_disturb(1));
-            self.add(vec![self.aim(hazard)], first(self.lock), &[step]);
-        }
-    }
-
-    /// Chooses `count` of the lock's servers for a fault. Those without other keys come first, so that the fault spares
-    /// the program's data where it can.
-    fn servers_to_disturb(&self, count: usize) -> Vec<usize> {
-        let mut nodes = Vec::from_iter(self.lock.nodes.iter().copied());
-        nodes.sort_by_key(|node| self.profile.data_nodes.contains(node));
-        nodes.truncate(count);
-        nodes
-    }
-
-    /// Repeats the latest scenario, if it ends with this fault, with the fault at just enough servers to leave no
-    /// majority: two of three, say. That catches a client which takes the grant of a minority for the lock. With fewer
-    /// than three servers, nothing is added.
-    pub(super) fn repeat_without_majority(&mut self, fault: Fault) {
-        let ends_with_fault = |scenario: &&Scenario| {
-            scenario.plans[0].steps.last().is_some_and(|step| step.fault == fault)
-        };
-        let servers = self.lock.nodes.len();
-        let last = self.agenda.scenarios.last().filter(ends_with_fault).filter(|_| servers >= 3);
-        let Some(mut scenario) = last.cloned() else { return };
-        for step in scenario.plans.iter_mut().filter_map(|plan| plan.steps.last_mut()) {
-            *step = step.at(self.servers_to_disturb(servers - self.lock.quorum() + 1));
-        }
-        self.agenda.scenarios.push(scenario);
     }
 }
 

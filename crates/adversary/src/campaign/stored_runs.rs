@@ -59,6 +59,10 @@ struct StoredPlay {
     pattern: String,
     plan: Plan,
     wanted: Vec<Hazard>,
+    #[serde(default)]
+    is_cell: bool,
+    #[serde(default)]
+    longest_reply: Option<i64>,
 }
 
 impl StoredTest {
@@ -114,9 +118,15 @@ impl Player for FirstRuns<'_> {
     fn play(&self, order: &Order, _: &mut dyn FnMut()) -> Result<Log, String> {
         // A pause is played both with a rival and, to see the recovery, without one.
         let lacks_rival = |wanted: &[Hazard]| wanted.contains(&Hazard::NeverRecovers);
-        let ordered = order.play.as_ref().map(|it| (it.lock, &it.plan, lacks_rival(&it.wanted)));
+        let ordered = order
+            .play
+            .as_ref()
+            .map(|it| (it.lock, &it.plan, lacks_rival(&it.wanted), it.longest_reply));
         let is_ordered = |run: &&StoredRun| {
-            run.play.as_ref().map(|it| (it.lock, &it.plan, lacks_rival(&it.wanted))) == ordered
+            run.play
+                .as_ref()
+                .map(|it| (it.lock, &it.plan, lacks_rival(&it.wanted), it.longest_reply))
+                == ordered
         };
         Ok(self.0.iter().find(is_ordered).map(|run| run.log.clone()).unwrap_or_default())
     }
@@ -279,8 +289,8 @@ fn verdict_lines(results: &Results) -> Vec<String> {
 
 fn judged(profile: &Profile, run: StoredRun) -> ((Play, Judgement), Log) {
     let (play, log) = match run.play {
-        Some(StoredPlay { lock, plan, wanted, .. }) => {
-            (Play { profile: profile.clone(), lock, plan, wanted }, run.log)
+        Some(StoredPlay { lock, plan, wanted, is_cell, longest_reply, .. }) => {
+            (Play { profile: profile.clone(), lock, plan, wanted, is_cell, longest_reply }, run.log)
         }
         None => (Play::undisturbed(profile), with_roles(profile, &run.log)),
     };

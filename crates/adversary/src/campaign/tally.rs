@@ -10,7 +10,7 @@ use crate::oracles::judgement::{Judgement, judge};
 use crate::oracles::void::Void;
 use crate::profile::play::Play;
 use crate::results::{Finding, Outcome, Verdict};
-use crate::{Hazard, Plan, Profile};
+use crate::{Hazard, Log, Observed, Plan, Profile};
 
 /// How often a scenario is played until it hits, and how often a finding gets to recur.
 pub(crate) const ROUNDS: usize = 4;
@@ -36,6 +36,8 @@ pub(crate) struct Tally {
     pub(crate) has_overlap: bool,
     /// Whether the program has got the lock in any run although an imitated rival had it.
     pub(crate) has_passed_rival: bool,
+    /// What the program has done in the first run that has hit.
+    pub(crate) observed: Option<Observed>,
 }
 
 impl Tally {
@@ -47,6 +49,7 @@ impl Tally {
         self.has_overlap |= judgement.has_overlap;
         self.has_passed_rival |= judgement.has_passed_rival;
         let has_hit = judgement.void.is_none();
+        self.observed = self.observed.take().or(judgement.observed.filter(|_| has_hit));
         let caveats = if has_hit { &mut self.caveats } else { &mut self.caveats_of_void_runs };
         for (hazard, caveat) in judgement.caveats {
             // Verdicts are ordered from the worst to the best.
@@ -225,11 +228,36 @@ impl<P: Player> Campaign<'_, P> {
             if play.plan.is_plain() {
                 return judge(play, &with_roles(&play.profile, &self.runner.run(None)));
             }
-            self.judge_with_hang_up(play, &self.runner.run(Some(play)))
+            self.judge_fully(play, &self.runner.run(Some(play)))
         };
         for judgement in in_parallel(&vec![(); runs], runs, run) {
             tally.add(&play.plan, judgement);
         }
+    }
+
+    /// Judges a run with faults, with the help of further runs where one cannot tell.
+    pub(super) fn judge_fully(&self, play: &Play, log: &Log) -> Judgement {
+        let mut judgement = self.with_reply_in_time(play, judge(play, log));
+        self.rule_out_timeout(play, &mut judgement);
+        judgement.has_passed_rival =
+            judgement.has_passed_rival || self.spares_only_live_copies(play, log);
+        self.with_earlier_grant(play, log, judgement)
+    }
+
+    /// Repeats a run with ever shorter delays until the program accepts its slow reply, or has failed.
+    fn with_reply_in_time(&self, play: &Play, mut judgement: Judgement) -> Judgement {
+        for _ in 0..ROUNDS {
+            let has_failed = judgement
+                .findings
+                .iter()
+                .any(|(hazard, _)| Hazard::WORK_AFTER_LOSS.contains(hazard));
+            if judgement.shorter_delay.is_none() || has_failed {
+                break;
+            }
+            let sooner = Play { longest_reply: judgement.shorter_delay, ..play.clone() };
+            judgement = judge(&sooner, &self.runner.run(Some(&sooner)));
+        }
+        judgement
     }
 
     /// Replays the plans of the findings that were seen only once and are wanted, since a finding must recur before

@@ -42,6 +42,9 @@ pub struct Request {
     pub arrived: Micros,
     /// When its reply was sent, or could no longer be.
     pub replied: Option<Micros>,
+    /// When the client closed the connection, if a fault was delaying the reply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hung_up: Option<Micros>,
     /// Whether the reply cannot reach the program.
     pub is_abandoned: bool,
     /// The first word of an error.

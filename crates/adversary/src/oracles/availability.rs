@@ -14,8 +14,9 @@ use crate::guesses::thresholds::{
     Percent, SHORTEST_RANDOM_LEASE, SHORTEST_SILENT_LEASE, WHOLE_RANDOM_JOB, WHOLE_STEADY_JOB,
 };
 use crate::log::{End, Events, Micros};
+use crate::profile::{Lock, Profile};
 use crate::results::Outcome;
-use crate::{Fault, Hazard, Step};
+use crate::{Fault, Hazard, Role, Step};
 
 pub(super) struct Availability;
 
@@ -24,17 +25,12 @@ impl Oracle for Availability {
         &[Hazard::NeedsAllNodes, Hazard::WaitsForAllNodes]
     }
 
-    /// Only a lock on three or more servers can do without one. And a job must be distinguishable from an attempt that
-    /// was granted and at once given up: by its steps of work, or else by the length of its lease.
+    /// Only a lock on three or more servers can do without one.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
-        let lock = program.lock;
-        let are_all_long = lock.leases().all(|lease| lease.length >= SHORTEST_SILENT_LEASE);
-        let are_some_long =
-            !lock.is_steady() && lock.longest(|lease| lease.length) >= SHORTEST_RANDOM_LEASE;
-        let shows_jobs = program.profile.shows_work_of(lock) || are_all_long || are_some_long;
+        let Program { profile, lock, .. } = program;
         match lock.nodes.len() {
             ..3 => Err(Outcome::not_applicable("the lock has fewer than three servers")),
-            _ if !shows_jobs => Err(program.no_work()),
+            _ if !shows_jobs(profile, lock) => Err(program.no_work()),
             _ => checkable(),
         }
     }
@@ -50,10 +46,23 @@ impl Oracle for Availability {
     }
 }
 
+/// Whether a job can be told from an attempt that was granted and at once given up: by the steps of work under its lease,
+/// or else by the length of that.
+fn shows_jobs(profile: &Profile, lock: &Lock) -> bool {
+    let are_all_long = lock.leases().all(|lease| lease.length >= SHORTEST_SILENT_LEASE);
+    let are_some_long =
+        !lock.is_steady() && lock.longest(|lease| lease.length) >= SHORTEST_RANDOM_LEASE;
+    let works_only_after_release = profile.work.trails && lock.is_brief();
+    profile.shows_work_of(lock) && !works_only_after_release || are_all_long || are_some_long
+}
+
 /// The name for a lock's failure after a fault at a single server, which a majority should have survived. A client that
-/// fails if the server is down needs all servers. One that fails if the server is silent waits for all of them.
-pub(super) fn hazard_of_one_node(step: Step) -> Option<Hazard> {
-    match (step.fault, step.is_at_one_node()) {
+/// fails if the server is down needs all servers. One that fails if the server is silent waits for all of them. After a
+/// further fault, a lock may rightly fail, and at the release its job is done.
+pub(super) fn hazard_of_one_node(run: &Run<'_>, step: Step) -> Option<Hazard> {
+    let is_only_fault = run.play.plan.steps.iter().all(|other| other.nodes == step.nodes);
+    let leaves_majority = step.is_at_one_node() && is_only_fault && run.lock.nodes.len() > 2;
+    match (step.fault, leaves_majority && step.role != Role::Release) {
         (Fault::Down, true) => Some(Hazard::NeedsAllNodes),
         (Fault::Partition, true) => Some(Hazard::WaitsForAllNodes),
         _ => None,
@@ -64,7 +73,7 @@ pub(super) fn hazard_of_one_node(step: Step) -> Option<Hazard> {
 /// no job was done. An expiry counts only if all leases of the undisturbed runs were released in time, since otherwise
 /// the fault is not to blame.
 fn violation(run: &Run<'_>) -> Option<Violation> {
-    let copy = run.alone()?;
+    let copy = run.alone().filter(|_| shows_jobs(run.profile, run.lock))?;
     let log = run.log;
     let (since, key) = log.fired(0)?;
     let usually_lasts = run.lock.leases().all(|usual| usual.is_released && !usual.has_expired);
@@ -77,7 +86,7 @@ fn violation(run: &Run<'_>) -> Option<Violation> {
     } else {
         return None;
     };
-    Some(Violation::new(hazard_of_one_node(run.last_fault(copy, at)?)?, at, key, text))
+    Some(Violation::new(hazard_of_one_node(run, run.last_fault(copy, at)?)?, at, key, text))
 }
 
 /// The leases of the lock under test that had not ended before the first fault, with their indices.

@@ -35,7 +35,7 @@ impl Oracle for EndlessRenewer {
     /// renewals after SIGTERM, because the scenario with that fault has two copies.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         Vec::from_iter(match run.alone() {
-            Some(_) if run.play.tests_recovery() => after_late_grant(run),
+            Some(_) if run.play.tests_only_recovery() => after_late_grant(run),
             Some(copy) => after_work(run, copy).or_else(|| after_release(run.profile, copy)),
             None => after_sigterm(run),
         })

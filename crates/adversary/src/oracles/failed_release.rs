@@ -8,7 +8,7 @@ use super::requirements::{Aim, Program};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::log::{End, Events, Log};
-use crate::{Fault, Hazard, Role, Step};
+use crate::{Fault, Hazard, Role};
 
 pub(super) struct FailedRelease;
 
@@ -20,11 +20,6 @@ impl Oracle for FailedRelease {
     /// The hazard needs a release whose reply can be lost, and an exit code that shows whether the job has failed.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
         program.releases().and(program.exits())
-    }
-
-    /// The release runs, but its reply is lost. The lock is then free, although the client sees an error.
-    fn fault(&self, _: Hazard) -> Option<Step> {
-        Some(Step::first(Fault::ReplyLoss, Role::Release))
     }
 
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {

@@ -1,6 +1,7 @@
 //! Whether the faults of a run have created the situation that they aim at.
 
 use super::hang_up::{HangUp, hang_up, timed_out_early};
+use super::slow_reply::shorter_delay;
 use super::void::Void;
 use super::{held_renewal, stalls};
 use crate::analysis::Run;
@@ -9,7 +10,7 @@ use crate::guesses::thresholds::PAUSE_SETTLING;
 use crate::log::{Effect, End, Event, Events, Log};
 use crate::profile::Apart;
 use crate::results::Outcome;
-use crate::{Fault, Role};
+use crate::{Fault, Role, Step};
 
 /// Why a run with faults does not count, or `Ok(None)` if it has hit: it has come to the situation that its plan aims
 /// at, on a machine that kept up. A [`Void`] may be bad luck, which another run can avoid. An error says what in the
@@ -20,7 +21,7 @@ pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
         return Err(Outcome::without_copies(Apart::Wipes));
     }
     // Stalls are looked at first, because one can delay a pause for so long that the program seems to escape it.
-    let is_about_work = !run.play.tests_recovery() || escaped_pause(run.log).is_some();
+    let is_about_work = !run.play.tests_only_recovery() || escaped_pause(run.log).is_some();
     let unclear_work = stalls::unclear_late_work(run).filter(|_| is_about_work);
     if unclear_work == Some(Void::Stalled) {
         return Ok(unclear_work);
@@ -79,7 +80,7 @@ fn miss_with_one_copy(run: &Run<'_>, copy: &Activity<'_>) -> Result<Option<Void>
 /// That happens if the renewer sets its timer only after the step at which the job was stopped. The fault at the
 /// renewal then has nothing to meet.
 fn has_ended_before_renewal(run: &Run<'_>) -> bool {
-    let [stall, next] = run.play.plan.steps[..] else { return false };
+    let [stall, next, ..] = run.play.plan.steps[..] else { return false };
     let is_renewal_provoked = stall.fault == Fault::Stall && next.role == Role::Renew;
     let has_missed_renewal = run.log.fired(0).is_some() && run.log.fired(1).is_none();
     is_renewal_provoked && has_missed_renewal && run.log.end.has_command_ended()
@@ -107,8 +108,8 @@ fn has_fault_hit(run: &Run<'_>, copy: &Activity<'_>, index: usize) -> bool {
     let step = run.play.plan.steps[index];
     match (step.fault, step.role) {
         (Fault::Hold, _) => held_renewal::has_met_release(run, copy, index),
-        // A program that sends no clean-up after its failed try has none that could be late.
-        (Fault::Late, Role::Cleanup) if index > 0 => true,
+        _ if run.log.fired(index).is_none() => may_never_come(&run.play.plan.steps[..=index]),
+        (Fault::JustInTime, _) if shorter_delay(run).is_some() => false,
         // An attempt must have found the rival's key, and not simply have joined its holders, as with a read lock.
         (Fault::Steal, Role::Acquire) => copy.attempts().any(|attempt| {
             attempt.follows_rival
@@ -116,12 +117,31 @@ fn has_fault_hit(run: &Run<'_>, copy: &Activity<'_>, index: usize) -> bool {
                 && attempt.request.effect() != Effect::Added
         }),
         // These faults are to strike a grant.
-        (Fault::ReplyLoss | Fault::ReplyDelay | Fault::SlowReply | Fault::Kill, Role::Acquire)
-            if index == 0 =>
-        {
+        (
+            Fault::ReplyLoss
+            | Fault::ReplyDelay
+            | Fault::SlowReply
+            | Fault::JustInTime
+            | Fault::Kill,
+            Role::Acquire,
+        ) if index == 0 => {
             let mut requests = run.log.requests();
             requests.any(|(_, it)| it.fault == Some(step.fault) && it.effect() == Effect::Added)
         }
-        _ => run.log.fired(index).is_some(),
+        _ => true,
     }
+}
+
+/// Whether the last of these steps waits for a request that a correct program need not send after the fault before it.
+/// If it sends no clean-up after a failed try, for example, then it has none that could be late.
+fn may_never_come(steps: &[Step]) -> bool {
+    let [.., earlier, step] = steps else { return false };
+    let is_follow_up = matches!(
+        (step.fault, step.role),
+        (_, Role::Cleanup | Role::Other)
+            | (Fault::Late | Fault::ReplyDelay, Role::Release)
+            | (Fault::JustInTime, _)
+    );
+    let repeats = step.number.is_none() && step.fault == earlier.fault;
+    is_follow_up || repeats || earlier.fault == Fault::JustInTime
 }

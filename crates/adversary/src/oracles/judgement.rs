@@ -4,6 +4,7 @@ use leasehold_history::Severity;
 
 use super::hang_up::{HangUp, hang_up, timed_out_early};
 use super::hit::escaped_pause;
+use super::slow_reply::shorter_delay;
 use super::void::{Void, why_void};
 use super::{Basis, ORACLES, Violation, oracle_of, stalls};
 use crate::analysis::Run;
@@ -13,7 +14,16 @@ use crate::analysis::timeline::timeline;
 use crate::log::{Effect, End, Events, Log, Micros};
 use crate::profile::play::Play;
 use crate::results::{Finding, Outcome, Verdict};
-use crate::{Fault, Hazard};
+use crate::{Fault, Hazard, Observed};
+
+/// The hazards that cost only time, and that nearly any program has after some fault. A cell reports them only if it aims
+/// at them.
+pub(crate) const ONLY_IF_AIMED_AT: [Hazard; 4] = [
+    Hazard::BlockedByOwnKey,
+    Hazard::RetriesWithoutPause,
+    Hazard::CrashBlocksLock,
+    Hazard::ReleaseFailsJob,
+];
 
 /// What one run proves.
 #[derive(Debug, Default)]
@@ -34,6 +44,10 @@ pub(crate) struct Judgement {
     /// If the run counts only provided that the client has cancelled its held renewal, and has not timed out: for how
     /// long it had waited. One run cannot tell the two apart.
     pub(crate) cancelled_after: Option<Micros>,
+    /// If the program has given up on a reply that was to be just in time: how long that may take in the next run.
+    pub(crate) shorter_delay: Option<Micros>,
+    /// What a single copy has done around its fault, if the run counts.
+    pub(crate) observed: Option<Observed>,
 }
 
 /// Judges a run that has ended: whether it counts, which violations it proves, and which caveats apply to the hazards
@@ -49,6 +63,8 @@ pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
         void,
         has_missed_in_stall: void == Some(Void::NotReached) && stalls::may_explain_miss(&run),
         findings: Vec::new(),
+        shorter_delay: shorter_delay(&run),
+        observed: run.alone().filter(|_| void.is_none()).and_then(|_| Observed::new(&run)),
         has_overlap: run.overlaps.first.is_some(),
         // The rival of `busy` leaves after one request, so the program rightly gets the lock afterwards.
         has_passed_rival: run.alone().is_some_and(has_passed_rival) && !play.plan.has(Fault::Busy),
@@ -75,7 +91,7 @@ pub(crate) fn violations(run: &Run<'_>) -> Vec<Violation> {
     }
     let oracles = ORACLES.iter().filter(|_| !run.contention.has_wiped);
     let mut violations = Vec::from_iter(oracles.flat_map(|oracle| oracle.violations(run)));
-    if run.play.tests_recovery() {
+    if run.play.tests_only_recovery() {
         // The replay of any other hazard would have a rival, and so could not repeat this run.
         violations.retain(|violation| run.play.wanted.contains(&violation.hazard));
     }
@@ -190,9 +206,9 @@ impl Judgement {
 
 /// Whether this run can prove a violation, given what that rests on. Deleting a rival's key is wrong in any run. But
 /// late work proves nothing if the pause has not really stopped the program, and a wrong reaction to faults proves
-/// nothing unless all of them have happened, and the run aims at this hazard or at none in particular.
+/// nothing unless all of them have happened, and the run is a cell, or aims at this hazard or at none in particular.
 fn counts(run: &Run<'_>, hazard: Hazard, basis: Basis) -> bool {
-    let Play { plan, wanted, .. } = run.play;
+    let Play { plan, wanted, is_cell, .. } = run.play;
     match basis {
         Basis::Requests | Basis::Copies => true,
         // Copies that have run to their ends have shown a real order, even if not the one that was meant.
@@ -204,7 +220,9 @@ fn counts(run: &Run<'_>, hazard: Hazard, basis: Basis) -> bool {
         Basis::Plan => {
             let last_fault = plan.steps.len().checked_sub(1);
             let have_faults_happened = last_fault.is_none_or(|it| run.log.fired(it).is_some());
-            let is_wanted = wanted.is_empty() || wanted.contains(&hazard);
+            let counts_unasked =
+                if *is_cell { !ONLY_IF_AIMED_AT.contains(&hazard) } else { wanted.is_empty() };
+            let is_wanted = counts_unasked || wanted.contains(&hazard);
             have_faults_happened && is_wanted && escaped_pause(run.log).is_none()
         }
     }

@@ -1,15 +1,17 @@
 //! One file for each property. An oracle reads a run, and says that its property is violated, unknown or held.
 //!
-//! To add one, copy `failed_release.rs`, list it below, and name its [`Hazard`]. `judgement` asks all oracles, `void`
-//! says whether a run counts, and `requirements` has what oracles need of a program.
+//! To add one, copy `failed_release.rs`, list it below, name its [`Hazard`], and let a cell of `campaign/table.rs` aim at
+//! that. `judgement` asks all oracles, `void` says whether a run counts, and `requirements` has what oracles need of a program.
 
 pub(crate) mod hang_up;
 mod held_renewal;
 pub(crate) mod hit;
 pub(crate) mod judgement;
 mod left_out;
+mod next_lease;
 mod race_remedy;
 pub(crate) mod requirements;
+pub(crate) mod slow_reply;
 pub(crate) mod stalls;
 #[cfg(test)]
 mod test_case;
@@ -46,12 +48,12 @@ mod work_needs_lease;
 
 use leasehold_history::Severity;
 
+use crate::Hazard;
 use crate::analysis::Run;
 use crate::analysis::activity::LockRequest;
 use crate::analysis::interleaving::Interleaving;
 use crate::log::{Key, Micros};
 use crate::results::Outcome;
-use crate::{Hazard, Step};
 use requirements::{Aim, Program, checkable};
 
 /// If two oracles report the same hazard in a run, the violation of the earlier one is shown.
@@ -96,11 +98,6 @@ pub(crate) trait Oracle {
     /// has the outcome without any run, as for a hazard of renewals in a program that never renews.
     fn requires(&self, _: Hazard, _: Program<'_>) -> Aim {
         checkable()
-    }
-
-    /// The fault that provokes a hazard, if it is the same for all programs. Otherwise the campaign plans one.
-    fn fault(&self, _: Hazard) -> Option<Step> {
-        None
     }
 
     /// What is wrong in a run without a schedule. The run may still go on, because the scheduler asks this to end it

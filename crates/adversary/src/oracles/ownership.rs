@@ -16,7 +16,7 @@ use crate::analysis::interleaving::Interleaving;
 use crate::analysis::ledger::Anomaly;
 use crate::log::Effect;
 use crate::results::Outcome;
-use crate::{Fault, Hazard, Role, Step};
+use crate::{Hazard, Role};
 
 pub(super) struct Ownership;
 
@@ -28,13 +28,6 @@ impl Oracle for Ownership {
     /// Only a program that renews can renew another's lock, and only one that releases can delete it.
     fn requires(&self, hazard: Hazard, program: Program<'_>) -> Aim {
         if hazard == Hazard::RenewsAnothersLock { program.renews() } else { program.releases() }
-    }
-
-    /// A rival takes the key just before the release, which shows whether the release compares the token. The same
-    /// fault at a renewal needs a job that is long enough, so the campaign plans that one.
-    fn fault(&self, hazard: Hazard) -> Option<Step> {
-        (hazard == Hazard::DeletedByAnothersRelease)
-            .then(|| Step::first(Fault::Steal, Role::Release))
     }
 
     /// Some locks release by replacing their marker with the result of the work, as a cache does. If a late holder has

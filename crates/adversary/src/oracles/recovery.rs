@@ -1,9 +1,10 @@
 //! Once a fault has ended and the lock is free, the work goes on.
 //!
 //! - **Violated** if a job neither ends nor asks for the lock, or if a service that usually keeps its lock, or takes it
-//!   again and again, neither gets it again nor exits. That is a warning, since a backoff may be longer than we wait.
+//!   again and again, neither has a [healthy lease](super::next_lease) again nor exits. Also if the later leases of a job
+//!   are not renewed. That is a warning, since a backoff may be longer than we wait.
 //!   It is an error, for any service, if the program is still renewing a lease that it has lost.
-//! - **Held** if the program has exited, a job is still asking, or a service has got the lock again.
+//! - **Held** if the program has exited, a job is still asking, or a service has had a healthy lease.
 //! - **Unknown** if a service takes its lock only once, if the work still goes on, or if the key is not free yet.
 
 use std::collections::BTreeSet;
@@ -12,15 +13,16 @@ use leasehold_history::Severity;
 use leasehold_history::words::{duration, list};
 use leasehold_world::counted;
 
+use super::next_lease::{Health, leases_since};
 use super::requirements::{Aim, Program, checkable};
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::activity::LockRequest;
 use crate::analysis::recovery::end_of_faults;
 use crate::guesses::template::mask;
-use crate::guesses::thresholds::{ENDLESS_RENEWALS, PACES_AT_WORK, SLOW_START};
+use crate::guesses::thresholds::{ENDLESS_RENEWALS, SLOW_START};
 use crate::log::quoting::shortened;
-use crate::log::{Effect, End, Event, Events, Micros, tokens};
+use crate::log::{End, Event, Events, Micros, rounded, tokens};
 use crate::profile::{Lock, Profile};
 use crate::results::Outcome;
 use crate::{Hazard, Role};
@@ -30,6 +32,8 @@ const GO_ON: &str = "After an error or a lost lease, free what the process holds
                      has a long backoff, raise --patience.";
 const ACQUIRE_AGAIN: &str =
     "When a renewal is refused, end the work and the renewer, and acquire again or exit.";
+const NEW_RENEWER: &str =
+    "Start a new renewer for each lease, and keep nothing from a renewal that has failed.";
 
 pub(super) struct Recovery;
 
@@ -48,9 +52,14 @@ impl Oracle for Recovery {
     }
 
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
-        let stopped =
-            AfterFaults::of(run).filter(|after| run.log.end == End::CutOff && !after.has_gone_on());
-        Vec::from_iter(stopped.and_then(|after| after.verdict().ok()))
+        let Some(after) = AfterFaults::of(run) else { return Vec::new() };
+        if run.log.end == End::CutOff && !after.has_gone_on() {
+            return Vec::from_iter(after.verdict().ok());
+        }
+        let has_job_ended = !run.profile.is_service() && run.log.end.has_command_ended();
+        Vec::from_iter(
+            after.dead_renewer().filter(|_| has_job_ended && run.profile.shows_work_of(run.lock)),
+        )
     }
 
     fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
@@ -106,28 +115,34 @@ impl<'a> AfterFaults<'a> {
         at > self.since && !log.has_had(profile.patience.max(SLOW_START * usual_gap), at)
     }
 
-    /// Whether a job is still asking for the lock, or a service has held it again. A leader that has kept its key
-    /// through the fault only needs to renew it, and to go on with any work that usually never ends.
+    /// Whether a job is still asking for the lock, or a service has had a healthy lease again.
     fn has_gone_on(&self) -> bool {
-        let Run { profile, lock, play, .. } = self.run;
-        if !profile.is_service() {
-            return self.requests().any(|it| it.role == Role::Acquire && self.is_recent(it.at));
+        if self.run.profile.is_service() {
+            leases_since(self.run, self.since).contains(&Health::Healthy)
+        } else {
+            self.requests().any(|it| it.role == Role::Acquire && self.is_recent(it.at))
         }
-        let always_works = lock.leases().all(|usual| {
-            usual.steps > 0 && usual.length - usual.last_step < PACES_AT_WORK * profile.work.pace
-        });
-        let has_worked = self.run.first().steps.last().is_some_and(|step| step.at > self.since);
-        let still_leads = lock.is_kept() && (has_worked || !always_works);
-        self.requests().any(|it| {
-            let asks = it.role == Role::Acquire || it.role == Role::Renew && still_leads;
-            let has_majority = || {
-                self.run
-                    .first()
-                    .leases(play.lock)
-                    .any(|lease| lease.key == it.request.key && lease.covers(it.at))
-            };
-            asks && it.request.effect() != Effect::None && has_majority()
-        })
+    }
+
+    /// The violation of a program whose later leases lack their renewals. A single one convicts only if no other has
+    /// begun, since its grant may have been left over from the fault.
+    fn dead_renewer(&self) -> Option<Violation> {
+        let leases = leases_since(self.run, self.since);
+        let count = leases.iter().filter(|it| **it == Health::NotRenewed).count();
+        let is_clear = count > usize::from(leases.contains(&Health::Unknown))
+            && !leases.contains(&Health::Healthy);
+        let interval = duration(rounded(self.run.lock.interval.filter(|_| is_clear)?));
+        let text = format!(
+            "after the fault, it got the lock again, but did not keep renewing {}; without a fault, it renews every {interval}",
+            counted(count, "lease")
+        );
+        Some(self.violation(text, NEW_RENEWER))
+    }
+
+    fn violation(&self, text: String, remedy: &str) -> Violation {
+        Violation::new(Hazard::NeverRecovers, self.run.log.until, self.key, text)
+            .advising(Some(remedy.to_owned()))
+            .on(Basis::Requests)
     }
 
     /// Whether the next renewal of the disturbed key is overdue.
@@ -170,11 +185,7 @@ impl<'a> AfterFaults<'a> {
     fn verdict(&self) -> Result<Violation, &'static str> {
         let Run { log, profile, lock, .. } = self.run;
         let waited = duration(log.until - self.since);
-        let found = |text: String, remedy: &str| {
-            Violation::new(Hazard::NeverRecovers, log.until, self.key, text)
-                .advising(Some(remedy.to_owned()))
-                .on(Basis::Requests)
-        };
+        let leases = leases_since(self.run, self.since);
         let is_at_work = self.run.first().steps.last().is_some_and(|step| self.is_recent(step.at));
         // A job that takes unusually long may still end, and its renewer with it. A leader's work never ends.
         let may_still_end = is_at_work && !lock.is_kept();
@@ -183,21 +194,40 @@ impl<'a> AfterFaults<'a> {
             let text = format!(
                 "{waited} after the fault, it still renews the lease that it has lost: {renewals}, and nobody has the lock"
             );
-            return Ok(Violation { severity: Severity::Error, ..found(text, ACQUIRE_AGAIN) });
+            return Ok(Violation {
+                severity: Severity::Error,
+                ..self.violation(text, ACQUIRE_AGAIN)
+            });
         }
         if !must_go_on(profile, lock) {
             Err(SINGLE_JOB)
+        } else if let Some(violation) = self.dead_renewer() {
+            Ok(violation)
+        } else if profile.is_service()
+            && !is_at_work
+            && leases.iter().filter(|it| **it == Health::Unused).count() > 1
+        {
+            Ok(self.violation(
+                format!(
+                    "{waited} after the fault, it takes the lock again and again, but does no work"
+                ),
+                GO_ON,
+            ))
+        } else if profile.is_service() && leases.contains(&Health::Unknown) {
+            Err("after a fault, the next lease could not be followed to its end")
         } else if is_at_work {
             Err("long after a fault, the job that it had met was still at work")
         } else if profile.is_service() && self.is_key_yet_to_expire() {
             Err("after a fault, the key did not expire in time")
         } else {
-            let missing = if profile.is_service() {
+            let missing = if profile.is_service() && !leases.is_empty() {
+                "neither worked under the lock again nor exited"
+            } else if profile.is_service() {
                 "neither taken the lock again nor exited"
             } else {
                 "not ended, and no longer asks for the lock"
             };
-            Ok(found(
+            Ok(self.violation(
                 format!(
                     "{waited} after the fault, it has {missing}; {}",
                     self.what_is_still_sent()

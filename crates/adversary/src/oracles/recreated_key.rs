@@ -7,7 +7,7 @@
 use super::requirements::{Aim, Program};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
-use crate::{Hazard, Role};
+use crate::{Hazard, Role, Step};
 
 pub(super) struct RecreatedKey;
 
@@ -24,7 +24,10 @@ impl Oracle for RecreatedKey {
     /// the lock in between, and the program would never notice. A renewal after its own release has an anomaly, and is
     /// left to `stray_renewal`.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
-        let Some(copy) = run.alone() else { return Vec::new() };
+        // While a majority has the key, nobody else can have had the lock.
+        let has_kept_majority =
+            run.play.is_cell && run.play.plan.steps.iter().any(Step::is_at_one_node);
+        let Some(copy) = run.alone().filter(|_| !has_kept_majority) else { return Vec::new() };
         let renewal = copy.requests.iter().find(|executed| {
             let has_created_key =
                 executed.request.before.is_none() && executed.request.after.is_some();

@@ -74,7 +74,7 @@ pub(super) fn may_have_cost_lease(run: &Run<'_>, lock: &Lock, until: Micros) -> 
 /// lease, so a stall shifts them. In other runs, a stall only discredits the violations that follow it. A program
 /// must recover from stalls as from any other fault.
 pub(super) fn is_timed_by_lease(run: &Run<'_>) -> bool {
-    run.alone().is_some() && !run.play.plan.steps.is_empty() && !run.play.tests_recovery()
+    run.alone().is_some() && !run.play.plan.steps.is_empty() && !run.play.tests_only_recovery()
 }
 
 /// Whether the machine, and not the program, may be why the faults of a run have not hit.

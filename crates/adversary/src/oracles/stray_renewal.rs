@@ -37,6 +37,9 @@ impl Oracle for StrayRenewal {
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let Some(copy) = run.alone() else { return Vec::new() };
         let harm = prompt_harm(run.profile, copy).or_else(|| late_complaint(run, copy));
+        // In the table of faults, a complaint may be about the cell's own fault.
+        let harm = harm
+            .filter(|it| it.has_stored_key || !run.play.is_cell || run.play.plan.has(Fault::Hold));
         Vec::from_iter(harm.map(|found| with_early_release(run.profile, copy, found)))
     }
 

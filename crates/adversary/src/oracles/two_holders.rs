@@ -74,7 +74,7 @@ impl Oracle for TwoHolders {
     /// If jobs are too short to overlap, this hazard is tested by denying a single copy the lock. That run clears it
     /// only if the copy neither works nor prints or writes anything of its locked section.
     fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
-        let copy = run.alone()?;
+        let copy = run.alone().filter(|_| !run.play.plan.delays_release())?;
         let works = copy
             .unprotected
             .first()

@@ -18,9 +18,13 @@ use crate::analysis::unprotected::{Lapse, Unprotected};
 use crate::guesses::thresholds::TIGHT_RENEWAL;
 use crate::log::quoting::shortened;
 use crate::log::{End, Events};
+use crate::profile::play::Play;
 use crate::profile::work::quoted_line;
 use crate::results::Outcome;
 use crate::{Fault, Hazard, Role, Step};
+
+const STOP_FIRST: &str =
+    "After a failed renewal, end the work first, and release the lock only then.";
 
 pub(super) struct WorkNeedsLease;
 
@@ -71,7 +75,8 @@ impl Oracle for WorkNeedsLease {
         let violation = |copy, work: &Unprotected| {
             let hazard = hazard_of(run, work, run.last_fault(copy, work.at))?;
             let basis = if work.kind == Lapse::Overruns { Basis::Plan } else { Basis::Work };
-            Some(Violation::new(hazard, work.at, &work.key, &work.text).on(basis))
+            let remedy = (hazard == Hazard::TwoHolders).then(|| STOP_FIRST.to_owned());
+            Some(Violation::new(hazard, work.at, &work.key, &work.text).advising(remedy).on(basis))
         };
         if let Some(copy) = run.alone() {
             return copy.unprotected.iter().filter_map(|work| violation(copy, work)).collect();
@@ -174,9 +179,41 @@ fn hazard_of(run: &Run<'_>, work: &Unprotected, last_fault: Option<Step>) -> Opt
     match work.kind {
         Lapse::Overruns => None,
         _ if step.fault == Fault::Pause => Some(Hazard::WorksAfterPause),
+        Lapse::GoesOn if has_released_early(run, work, step) => Some(Hazard::TwoHolders),
         Lapse::GoesOn => hazard_of_late_work(run, &work.key, step),
+        Lapse::Starts if has_had_grant(run, work, step) => Some(Hazard::StartsAfterExpiry),
         Lapse::Starts => Some(hazard_of_start(step.fault)),
     }
+}
+
+/// Whether the job's latest try has got a lease although the fault of this `step` has met some of its servers. The
+/// program has then only waited too long for those.
+fn has_had_grant(run: &Run<'_>, work: &Unprotected, step: Step) -> bool {
+    let lease = run
+        .first()
+        .ledger
+        .leases
+        .iter()
+        .rfind(|lease| lease.key == work.key && lease.from < work.at);
+    let is_delay = matches!(step.fault, Fault::Overdue | Fault::Partition | Fault::ShortOutage);
+    (is_delay || step.is_at_one_node())
+        && lease.is_some_and(|lease| lease.let_go.is_none_or(|at| at > work.at))
+}
+
+/// Whether the work has gone on beside a release whose reply the fault of this `step` has delayed. The replay of a plan
+/// that was saved for `works_after_expiry` keeps that name.
+fn has_released_early(run: &Run<'_>, work: &Unprotected, step: Step) -> bool {
+    let Play { plan, wanted, .. } = run.play;
+    let lease = run
+        .first()
+        .ledger
+        .leases
+        .iter()
+        .rfind(|lease| lease.key == work.key && lease.from < work.at);
+    let is_delayed = plan.delays_release() && plan.steps.last() == Some(&step);
+    is_delayed
+        && lease.is_some_and(|lease| lease.is_released)
+        && !wanted.contains(&Hazard::WorksAfterExpiry)
 }
 
 /// Names a job that has begun without a lease after this fault. If a rival had the lock, the program has ignored a
@@ -185,7 +222,7 @@ fn hazard_of(run: &Run<'_>, work: &Unprotected, last_fault: Option<Step>) -> Opt
 fn hazard_of_start(fault: Fault) -> Hazard {
     if matches!(fault, Fault::Steal | Fault::Busy) {
         Hazard::WorksAfterDenial
-    } else if matches!(fault, Fault::ReplyDelay | Fault::SlowReply) {
+    } else if matches!(fault, Fault::ReplyDelay | Fault::SlowReply | Fault::JustInTime) {
         Hazard::StartsAfterExpiry
     } else {
         Hazard::FailsOpen
@@ -197,18 +234,23 @@ fn hazard_of_start(fault: Fault) -> Hazard {
 /// have ended the renewer. Otherwise the program has only overlooked the expiry, unless the fault was at a single
 /// server, which should not have cost the lease.
 fn hazard_of_late_work(run: &Run<'_>, key: &str, step: Step) -> Option<Hazard> {
-    let has_lost_key = matches!(step.fault, Fault::Steal | Fault::Amnesia);
-    let has_met_error = matches!(step.fault, Fault::Refusal | Fault::Reset | Fault::ReplyLoss);
-    // With copies, the fault is a reset. Redisson then waits for its timeout, so its renewer only seems dead.
-    let has_renewal_failed = has_met_error && step.role == Role::Renew && run.alone().is_some();
-    if has_lost_key && (renews_again(run, key) || step.role == Role::Renew) {
+    // After a lost connection, Redisson waits for its timeout, so its renewer only seems dead. Only a replay asks for that name.
+    let is_asked = run.play.wanted.contains(&Hazard::RenewerDies);
+    let has_lost_connection = matches!(step.fault, Fault::Reset | Fault::ReplyLoss);
+    let has_met_error =
+        step.fault == Fault::Refusal && step.number.is_some() || has_lost_connection && is_asked;
+    // After a stall, a renewer has no time for a second try.
+    let has_time = is_asked || !run.play.plan.has(Fault::Stall);
+    let has_renewal_failed =
+        has_met_error && has_time && step.role == Role::Renew && run.alone().is_some();
+    if step.removes_key() && (renews_again(run, key) || step.role == Role::Renew) {
         Some(Hazard::WorksAfterRefusedRenewal)
     } else if (step.fault, step.role) == (Fault::Steal, Role::Acquire) {
         Some(Hazard::WorksAfterDenial)
     } else if has_renewal_failed && !renews_again(run, key) {
         hazard_of_silent_renewer(run, key)
     } else {
-        Some(hazard_of_one_node(step).unwrap_or(Hazard::WorksAfterExpiry))
+        Some(hazard_of_one_node(run, step).unwrap_or(Hazard::WorksAfterExpiry))
     }
 }
 

@@ -5,6 +5,7 @@
 pub(crate) mod harness;
 pub(crate) mod hazard;
 pub(crate) mod pose;
+pub(crate) mod table;
 pub(crate) mod trigger;
 
 use std::fmt;
@@ -19,7 +20,7 @@ use crate::schedule::file::Table;
 use crate::{Harness, Hazard, MAX_COPIES, MAX_NODES, MAX_SCHEDULED_COPIES, Schedule};
 
 /// The latest version of plan files. Each word and field names the version that added it, and a file has the highest of those.
-const VERSION: i64 = 5;
+const VERSION: i64 = 6;
 const MAX_STEPS: usize = 20;
 /// How much of what is left of a lease [`Fault::SlowReply`] takes.
 pub(crate) const SLOW_PERCENT: i64 = 60;
@@ -91,6 +92,8 @@ words! {
         Linger 2 "linger" "the request is delayed until another copy has tried to get the lock",
         ShortOutage 5 "short_outage" "the server refuses all connections for two seconds",
         Overdue 5 "overdue" "the request is delayed for so long that its caller may give up",
+        JustInTime 6 "just_in_time" "the reply is slow, but comes before the program gives up",
+        LongHold 6 "long_hold" "the request is delayed until the release, even beyond the lease",
     }
 }
 
@@ -179,8 +182,36 @@ impl Step {
         self.nodes.count_ones() == 1
     }
 
+    /// Whether the fault takes the key from a holder. A rival that only comes for an attempt leaves other workers theirs.
+    pub(crate) fn removes_key(&self) -> bool {
+        matches!(self.fault, Fault::Steal | Fault::Amnesia)
+            || self.fault == Fault::Busy && self.role != Role::Acquire
+    }
+
+    /// Whether a rival takes the key for good if the lease expires after this fault at a request.
+    pub(crate) fn lets_rival_in(&self) -> bool {
+        self.fault == Fault::ReplyDelay || (self.fault, self.role) == (Fault::Refusal, Role::Renew)
+    }
+
+    /// What is wrong with the step if a part of it has no effect. Plans before version 6 may have such parts.
+    fn idle_part(&self) -> Option<&'static str> {
+        let meets_process = self.fault.pauses()
+            || matches!(self.fault, Fault::Term | Fault::Lag | Fault::Delay)
+            || (self.fault, self.role) == (Fault::Kill, Role::Work);
+        if self.role == Role::Start && self.number != Some(1) {
+            Some("a copy starts once; write start#1")
+        } else if meets_process && self.nodes != 0 {
+            Some("this fault cannot be limited to some servers; leave their names out")
+        } else {
+            None
+        }
+    }
+
     /// The first version of plan files that can express it.
     fn first_version(&self) -> i64 {
+        if self.fault == Fault::Busy && self.removes_key() {
+            return 6;
+        }
         // Version 1 has only pauses at a step of work.
         let of_place = if self.role == Role::Work && !self.fault.pauses() { 2 } else { 1 };
         of_place.max(self.fault.first_version()).max(self.role.first_version())
@@ -280,6 +311,20 @@ impl Plan {
         self.steps.is_empty() && self.others == 0
     }
 
+    /// Whether the plan ends with a late reply to a release, to see whether the work goes on meanwhile.
+    pub fn delays_release(&self) -> bool {
+        self.steps.last().is_some_and(|step| {
+            step.fault == Fault::ReplyDelay && matches!(step.role, Role::Release | Role::Cleanup)
+        })
+    }
+
+    /// Whether the plan delays a single attempt for so long that its caller may give up.
+    pub fn has_late_attempt(&self) -> bool {
+        self.steps
+            .iter()
+            .any(|it| (it.fault, it.role) == (Fault::Overdue, Role::Acquire) && it.number.is_some())
+    }
+
     /// Whether any step has this fault.
     pub fn has(&self, fault: Fault) -> bool {
         self.steps.iter().any(|step| step.fault == fault)
@@ -294,7 +339,14 @@ impl Plan {
             Some(_) => 3,
             None => 1,
         };
-        self.steps.iter().map(Step::first_version).fold(of_copies.max(of_schedule), i64::max)
+        // Older releases never pass a step with `#each`, and count a round of requests twice at the servers that a step spares.
+        let has_newer_order =
+            self.steps.iter().rev().skip(1).any(|step| step.number.is_none() || step.nodes != 0);
+        let of_order = if has_newer_order { 6 } else { 1 };
+        self.steps
+            .iter()
+            .map(Step::first_version)
+            .fold(of_copies.max(of_schedule).max(of_order), i64::max)
     }
 }
 
@@ -380,7 +432,14 @@ impl PlanFile {
     pub fn new(hazard: Hazard, nodes: usize, lock: &str, work: Option<&str>, plan: &Plan) -> Self {
         let is_rule_of_lock_in_race =
             plan.schedule.is_some() && hazard.shows_in_races() && !hazard.is_users_check();
-        let of_hazard = if is_rule_of_lock_in_race { 5 } else { hazard.first_version() };
+        let is_work_after_release = hazard == Hazard::TwoHolders && plan.delays_release();
+        let of_hazard = if is_work_after_release {
+            6
+        } else if is_rule_of_lock_in_race {
+            5
+        } else {
+            hazard.first_version()
+        };
         PlanFile {
             version: of_hazard.max(plan.first_version()),
             hazard,
@@ -506,6 +565,12 @@ impl FromStr for PlanFile {
                 file.hazard
             ));
         }
+        if let Some((step, rule)) =
+            file.faults.iter().find_map(|step| Some((step, step.idle_part()?)))
+            && version >= 6
+        {
+            return Err(format!("\"{step}\": {rule}"));
+        }
         if file.faults.len() > MAX_STEPS {
             return Err(format!("the plan has {} faults; keep {MAX_STEPS}", file.faults.len()));
         }
@@ -534,6 +599,7 @@ mod tests {
         "read_before_lock verify_failed ran_twice",
         "lock_order_deadlock fails_after_waiting freed_by_inner_release",
         "never_recovers",
+        "",
     ];
     const FAULTS: [&str; VERSION as usize] = [
         "steal busy amnesia scripts refusal reset reply_loss reply_delay hold late delay partition \
@@ -542,9 +608,10 @@ mod tests {
         "",
         "",
         "short_outage overdue",
+        "just_in_time long_hold",
     ];
     const ROLES: [&str; VERSION as usize] =
-        ["acquire arm renew check release cleanup fixture other work", "start", "", "", ""];
+        ["acquire arm renew check release cleanup fixture other work", "start", "", "", "", ""];
 
     fn listed_version(lists: &[&str], word: &str) -> Option<i64> {
         let has_word = |list: &str| list.split(' ').any(|listed| listed == word);
@@ -587,6 +654,17 @@ mod tests {
             let file = file("taken_after_expiry".parse().unwrap(), &plan);
             assert_eq!(file.clone().for_service(None).version, version, "{plan:?}");
             assert_eq!(file.for_service(Some(Duration::from_secs(8))).version, 3, "{plan:?}");
+        }
+    }
+
+    #[test]
+    fn a_part_without_an_effect_is_refused_unless_a_release_has_accepted_it() {
+        for step in ["outage start#2", "lag start#each", "pause work#1 n0", "delay renew#1 n0"] {
+            let parse = |version| {
+                format!("version = {version}\nhazard = 'no_ttl'\nnodes = 3\nlock = '*'\nfaults = ['{step}']").parse::<PlanFile>()
+            };
+            assert!(parse(5).is_ok());
+            assert!(parse(6).unwrap_err().contains(step));
         }
     }
 

@@ -42,20 +42,31 @@ fn trigger(step: &Step) -> (Trigger, &'static str) {
     use Trigger::{BeyondTtl, Everyday, NoFault};
     let has_lease = !matches!(step.role, Role::Start | Role::Acquire | Role::Cleanup);
     match step.fault {
-        Fault::Steal | Fault::Amnesia if has_lease => (BeyondTtl, "a lost lock"),
+        Fault::Steal | Fault::Busy | Fault::Amnesia if has_lease => (BeyondTtl, "a lost lock"),
         Fault::Steal | Fault::Busy | Fault::Linger => (NoFault, "a taken lock"),
         // It only makes a close race between waiters certain.
         Fault::Lag => (NoFault, "a race for the lock"),
         Fault::Term => (Everyday, "a deployment"),
         Fault::Kill => (Everyday, "a crash"),
         Fault::Reset | Fault::ReplyLoss => (Everyday, "a dropped connection"),
+        Fault::Refusal if step.role == Role::Renew && step.number.is_none() => {
+            (BeyondTtl, "lasting errors from the server")
+        }
+        Fault::Overdue if step.role == Role::Renew => (BeyondTtl, "a very late request"),
+        Fault::ReplyDelay if matches!(step.role, Role::Release | Role::Cleanup) => {
+            (Everyday, "a slow release")
+        }
         Fault::Refusal => (Everyday, "an error from the server"),
         Fault::Amnesia | Fault::Scripts | Fault::ShortOutage => {
             (Everyday, "a restart of the server")
         }
-        Fault::Hold | Fault::Late | Fault::Delay | Fault::SlowReply | Fault::Overdue => {
-            (Everyday, "a slow request")
-        }
+        Fault::Hold
+        | Fault::Late
+        | Fault::Delay
+        | Fault::SlowReply
+        | Fault::Overdue
+        | Fault::JustInTime
+        | Fault::LongHold => (Everyday, "a slow request"),
         Fault::Stall | Fault::ShortStall => (Everyday, "a slow job"),
         Fault::Partition | Fault::Down | Fault::Outage if !has_lease || step.is_at_one_node() => {
             (Everyday, "an unreachable server")

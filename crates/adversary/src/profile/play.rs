@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::log::Micros;
 use crate::profile::{Lock, Profile};
-use crate::{Fault, Hazard, Plan};
+use crate::{Hazard, Plan};
 
 /// A run with faults, or with several copies.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -14,6 +15,12 @@ pub struct Play {
     pub(crate) plan: Plan,
     /// The run ends once it has shown these. Without any, all hazards count.
     pub(crate) wanted: Vec<Hazard>,
+    /// Whether the run is in the table of faults. The hazards that are not wanted then count too.
+    #[serde(default)]
+    pub(crate) is_cell: bool,
+    /// How long `just_in_time` may delay a reply, once an earlier run has shown that the program gives up.
+    #[serde(default)]
+    pub(crate) longest_reply: Option<Micros>,
 }
 
 impl Play {
@@ -21,7 +28,7 @@ impl Play {
     pub(crate) fn new(profile: &Profile, lock: usize, plan: Plan) -> Play {
         let mut profile = profile.clone();
         profile.harness.is_spread = plan.schedule.as_ref().is_some_and(|it| it.is_spread);
-        Play { profile, lock, plan, wanted: Vec::new() }
+        Play { profile, lock, plan, wanted: Vec::new(), is_cell: false, longest_reply: None }
     }
 
     /// The lock under test.
@@ -34,12 +41,16 @@ impl Play {
         self.wanted.iter().any(|hazard| hazard.is_users_check())
     }
 
-    /// Whether the run is to show that the work goes on after its faults. No rival then takes an expired key, and only
-    /// the hazards that the run aims at are judged.
+    /// Whether the run is to show that the work goes on after its faults. No rival then takes an expired key.
     pub(crate) fn tests_recovery(&self) -> bool {
         let is_wanted = |hazard| self.wanted.contains(&hazard);
-        let awaits_renewer = is_wanted(Hazard::RenewerNeverStops) && self.plan.has(Fault::Overdue);
+        let awaits_renewer = is_wanted(Hazard::RenewerNeverStops) && self.plan.has_late_attempt();
         self.plan.others == 0 && (is_wanted(Hazard::NeverRecovers) || awaits_renewer)
+    }
+
+    /// Whether the run says nothing about work without a lease, and is judged only for the hazards that it aims at.
+    pub(crate) fn tests_only_recovery(&self) -> bool {
+        self.tests_recovery() && !self.is_cell
     }
 
     pub(crate) fn undisturbed(profile: &Profile) -> Play {

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use leasehold_history::{LockFailure, Severity};
 use serde::Serialize;
 
-use crate::analysis::observed::Observed;
+use crate::analysis::observed::{Experiment, Observed};
 use crate::log::{Deployment, End, Micros};
 use crate::profile::{Apart, Lock};
-use crate::{Disturbance, Hazard, Plan, Profile, Timeline};
+use crate::{Cell, Disturbance, Hazard, Plan, Profile, Timeline};
 
 /// What a test says about a hazard. Of two verdicts for different locks, the earlier one stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -237,6 +237,23 @@ impl Coverage {
     }
 }
 
+/// What has become of a cell in the table of faults.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "result", rename_all = "snake_case")]
+pub enum CellResult {
+    Played {
+        /// The cell's own plan, and those that add further faults to it.
+        plans: usize,
+        /// What any of their runs has shown, even once.
+        hazards: BTreeSet<Hazard>,
+    },
+    /// No run has counted.
+    Missed,
+    LeftOut {
+        reason: &'static str,
+    },
+}
+
 /// How far an exploration has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Explored {
@@ -279,8 +296,10 @@ pub struct Results {
     pub posed_as: Option<Deployment>,
     /// Whether the servers have confirmed a `WAIT`, although they have no replicas.
     pub has_waited_for_replicas: bool,
-    /// The runs of the experiments that were asked for. One that has never hit has none.
-    pub observed: Vec<Observed>,
+    /// The table of faults, row by row.
+    pub table: Vec<(Cell, CellResult)>,
+    /// A run of each experiment that has hit.
+    pub observed: Vec<(Experiment, Observed)>,
     /// How many experiments have no run because the machine stalled in each try.
     pub spoilt_experiments: usize,
     /// With `--explore`.

@@ -1,7 +1,7 @@
 //! The experiments of `leasehold init`: each trait of a simulated job must show in its field.
 
 use leasehold_adversary as linked;
-use leasehold_compare::{Basis, Learned, experiments_for, learn};
+use leasehold_compare::{Basis, Learned, learn};
 use leasehold_model::description::{Description, Library};
 
 use super::Program;
@@ -69,11 +69,12 @@ fn played(
         fails_fast: false,
         plays_all_holds: false,
     };
-    linked::test_with_experiments(program, &options, &|it| Some(experiments_for(it))).unwrap()
+    linked::test(program, &options).unwrap()
 }
 
 pub(super) fn learned(job: Job, servers: usize, library: Library) -> Result<Learned, String> {
-    learn(&tested(job, servers), library).map_err(|(reason, _)| reason)
+    learn(&tested(job, servers), library, &|hazard| Some(format!("{hazard}.toml")))
+        .map_err(|(reason, _)| reason)
 }
 
 /// Asserts fields such as `stop=cancel,release`. An assumed value ends with `?`, and one that was not observed with `!`.
@@ -182,7 +183,7 @@ fn a_join_with_a_timeout_is_a_sleep_unless_the_renewal_times_out_first() {
 fn no_join_is_assumed_if_its_hazard_is_in_doubt() {
     let mut results = tested(correct(), 1);
     let stop = |results: &linked::Results| {
-        let fields = learn(results, Library::Custom).unwrap().fields;
+        let fields = learn(results, Library::Custom, &|_| None).unwrap().fields;
         let stop = fields.into_iter().find(|it| it.field == "lifecycle.stop").unwrap();
         (stop.value.contains("join"), stop.basis)
     };
@@ -271,7 +272,12 @@ fn a_busy_machine_is_named_and_does_not_change_what_the_commands_show() {
     let mut results = played(&SometimesBusy { idle, busy }, 1);
     assert!(results.spoilt_experiments > 0);
     results.outcomes.retain(|(hazard, _), _| *hazard != linked::Hazard::NoTtl);
-    assert!(learn(&results, Library::Custom).unwrap().text.contains("\nacquire = \"set_nx_px\""));
+    assert!(
+        learn(&results, Library::Custom, &|_| None)
+            .unwrap()
+            .text
+            .contains("\nacquire = \"set_nx_px\"")
+    );
 }
 
 #[test]

@@ -358,6 +358,7 @@ impl Link {
             (Fact::KeyWithoutTtl, request.after.as_ref().is_some_and(|key| key.expires == NEVER)),
         ];
         truth.facts.extend(facts.into_iter().filter_map(|(fact, holds)| holds.then_some(fact)));
+        truth.intruders.extend((is_foreign && effect == Effect::Replaced).then_some(holder));
         if matches!(effect, Effect::Added | Effect::Replaced) {
             truth.owners.insert(self.node, holder);
         } else if verb.hint() == Hint::Deletes {

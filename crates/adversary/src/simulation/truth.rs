@@ -6,7 +6,7 @@ use crate::log::Micros;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fact {
-    /// A step was done while no majority of the servers had the job's key.
+    /// A step was done while no majority of the servers had the job's key, or after the job had overwritten another's.
     WorkWithoutKey,
     /// A request has deleted a key that another try or another copy had stored.
     DeletedOthersKey,
@@ -33,6 +33,8 @@ pub(super) struct Truth {
     pub(super) steps: BTreeMap<Holder, Vec<Micros>>,
     /// Who has last stored the key at each server. A rival is nobody.
     pub(super) owners: BTreeMap<usize, Holder>,
+    /// The holders that have overwritten the key of another.
+    pub(super) intruders: BTreeSet<Holder>,
     /// The servers at which each holder's release has run.
     pub(super) releases: BTreeSet<(usize, Holder)>,
 }

@@ -221,7 +221,7 @@ impl World {
         let own = keys.iter().filter(|((node, name), stored)| {
             name == key && stored.expires > now && truth.owners.get(node) == Some(&holder)
         });
-        if 2 * own.count() <= self.nodes {
+        if 2 * own.count() <= self.nodes || truth.intruders.contains(&holder) {
             truth.facts.insert(Fact::WorkWithoutKey);
         }
     }

@@ -1,40 +1,32 @@
 //! How the program acquires its lock: its tries, their clean-ups, and its waits.
 
-use leasehold_adversary::{Experiment, Fault, Hazard, Lock, Micros, Observed, Role, Step};
+use leasehold_adversary::{Answer, Experiment, Hazard, Lock, Micros, Observed, Role, Share};
 
 use super::{
-    Basis, Evidence, LOOK_UP_TIMEOUT, NOISE, Observation, RELEASES, at_servers, disturbed, first,
-    release, renewal, rounds, seconds,
+    Basis, Evidence, LOOK_UP_TIMEOUT, NOISE, Observation, RELEASES, disturbed, first,
+    late_at_one_server, release, renewal, rounds, seconds,
 };
 
 /// A rival has the lock for good.
 fn deny_all_tries() -> Experiment {
-    first(Fault::Steal, Role::Acquire)
+    first(Answer::DeniedForGood, Role::Acquire)
 }
 
 fn fail_first_try() -> Experiment {
-    first(Fault::Refusal, Role::Acquire)
+    first(Answer::Error, Role::Acquire)
 }
 
 /// Every try is delayed, and so is each resend.
 fn delay_all_tries() -> Experiment {
-    let mut step = Step::first(Fault::Overdue, Role::Acquire);
-    step.number = None;
-    Experiment::Fault(step)
-}
-
-fn delay_one_server(lock: &Lock) -> Option<Experiment> {
-    (lock.nodes.len() > 2).then(|| at_servers(Fault::Overdue, Role::Acquire, lock, 1))
+    first(Answer::LateRequest, Role::Acquire)
 }
 
 fn tie_the_vote(lock: &Lock) -> Option<Experiment> {
-    let nodes = lock.nodes.len();
-    nodes.is_multiple_of(2).then(|| at_servers(Fault::Steal, Role::Acquire, lock, nodes / 2))
-}
-
-pub(super) fn experiments(lock: &Lock) -> Vec<Experiment> {
-    let always = [deny_all_tries(), delay_all_tries(), fail_first_try()];
-    always.into_iter().chain(delay_one_server(lock)).chain(tie_the_vote(lock)).collect()
+    lock.nodes.len().is_multiple_of(2).then_some(Experiment::Cell(
+        Role::Acquire,
+        Answer::DeniedForGood,
+        Share::Majority,
+    ))
 }
 
 pub(super) fn fields(evidence: Evidence<'_>) -> Vec<Observation> {
@@ -115,6 +107,9 @@ fn retries(evidence: Evidence<'_>) -> Observation {
         }
     };
     match tries.and(renewals) {
+        Some(_) if tries == Some(true) => {
+            Observation::seen(FIELD, value, evidence).causing(Hazard::DeletedByLateCleanup)
+        }
         Some(_) => Observation::seen(FIELD, value, evidence),
         None => {
             Observation::unseen(FIELD, value, "look for loops that try again with the same token")
@@ -151,6 +146,7 @@ fn cleanup(evidence: Evidence<'_>) -> Observation {
     let is_same = reuses_token(evidence) == Some(false);
     if evidence.has(Hazard::DeletedByLateCleanup) || runs.iter().flatten().any(is_between_tries) {
         Observation::seen(FIELD, "each_try", "a release followed each failed try")
+            .causing(Hazard::DeletedByLateCleanup)
             .or(is_same.then_some("last_try"))
     } else if runs.into_iter().flatten().any(|run| cleanup(run).is_some()) {
         Observation::seen(FIELD, "last_try", "a release followed the last failed try")
@@ -178,6 +174,7 @@ fn late_reply(evidence: Evidence<'_>) -> Observation {
     let wait = held.map(|held| time_to_give_up(evidence).unwrap_or(held.ran).min(held.ran));
     if evidence.has(Hazard::StartsAfterExpiry) {
         Observation::seen(FIELD, "accepted", "the work began after a grant that came too late")
+            .causing(Hazard::StartsAfterExpiry)
     } else if evidence.lacks(Hazard::StartsAfterExpiry) && wait > evidence.lock.ttl {
         // The caller's own deadline may have rejected what its library has accepted.
         Observation::seen(FIELD, "rejected", "no work began after a grant that came too late")
@@ -193,7 +190,9 @@ fn late_reply(evidence: Evidence<'_>) -> Observation {
 
 fn waits_for(evidence: Evidence<'_>) -> Option<Observation> {
     const FIELD: &str = "calls.acquire_waits_for";
-    let run = evidence.run(delay_one_server(evidence.lock)?).filter(|_| evidence.pace().is_some());
+    let run = evidence
+        .run(late_at_one_server(Role::Acquire, evidence.lock)?)
+        .filter(|_| evidence.pace().is_some());
     let (usual_start, _) = evidence.results.profile.around_work(evidence.lock);
     let has_begun_at_once = run.map(|run| {
         let end_of_wait = disturbed(run).map_or(run.until, |held| held.ran);

@@ -1,5 +1,5 @@
-//! Reads the fields of a description from a running program. Each field has a function, beside the experiment that
-//! decides it: `acquisition`, `renewal`, `early_release`, `stop` and `work`.
+//! Reads the fields of a description from a running program. Each field has a function, beside the run of `test` that
+//! decides it, its *experiment*: `acquisition`, `renewal`, `early_release`, `stop` and `work`.
 //!
 //! Where a hazard of `test` asks the same question, its verdict is the experiment. A hazard that was found also overrules
 //! what a single run suggests, so that no learned file hides it.
@@ -12,8 +12,8 @@ mod stop;
 mod work;
 
 use leasehold_adversary::{
-    Experiment, Fault, Hazard, Lock, Micros, Observed, Outcome, Profile, Results, Role, Sent,
-    Shape, Step, Verdict,
+    Answer, Experiment, Hazard, Lock, Micros, Observed, Outcome, Profile, Results, Role, Sent,
+    Shape, Share, Verdict,
 };
 
 pub use observation::{Basis, Observation};
@@ -31,16 +31,7 @@ fn subject(profile: &Profile) -> Option<&Lock> {
     (is_plain && !profile.ignores_work).then_some(lock)
 }
 
-/// The experiments to play beside the test of a program. There are none unless it has a single, plain lock.
-pub fn experiments_for(profile: &Profile) -> Vec<Experiment> {
-    let all = |lock| {
-        [acquisition::experiments(lock), renewal::experiments(lock), stop::experiments(lock)]
-            .concat()
-    };
-    subject(profile).map(all).unwrap_or_default()
-}
-
-/// What a test with those experiments shows about each field that matters for its lock, with any library.
+/// What a test shows about each field that matters for its lock, with any library.
 pub(crate) fn observe(results: &Results) -> Vec<Observation> {
     let Some(lock) = subject(&results.profile).filter(|_| !results.observed.is_empty()) else {
         return Vec::new();
@@ -52,14 +43,14 @@ pub(crate) fn observe(results: &Results) -> Vec<Observation> {
         .collect()
 }
 
-/// A fault at the first request with a role.
-fn first(fault: Fault, role: Role) -> Experiment {
-    Experiment::Fault(Step::first(fault, role))
+/// This answer to the first request with a role, from all servers.
+fn first(answer: Answer, role: Role) -> Experiment {
+    Experiment::Cell(role, answer, Share::All)
 }
 
-/// A fault at the first request with a role, but only at so many servers.
-fn at_servers(fault: Fault, role: Role, lock: &Lock, count: usize) -> Experiment {
-    Experiment::Fault(Step::first(fault, role).at(lock.nodes.iter().copied().take(count)))
+/// The first request with a role is late at one server, if that leaves a majority.
+fn late_at_one_server(role: Role, lock: &Lock) -> Option<Experiment> {
+    (lock.nodes.len() > 2).then_some(Experiment::Cell(role, Answer::LateRequest, Share::Minority))
 }
 
 #[derive(Clone, Copy)]
@@ -70,7 +61,7 @@ struct Evidence<'a> {
 
 impl<'a> Evidence<'a> {
     fn runs(self, experiment: Experiment) -> impl Iterator<Item = &'a Observed> {
-        self.results.observed.iter().filter(move |run| run.experiment == experiment)
+        self.results.observed.iter().filter(move |(it, _)| *it == experiment).map(|(_, run)| run)
     }
 
     fn run(self, experiment: Experiment) -> Option<&'a Observed> {
@@ -88,6 +79,12 @@ impl<'a> Evidence<'a> {
         self.outcome(hazard).is_some_and(|outcome| outcome.finding.is_some())
     }
 
+    /// Whether a run has shown work beside the release that follows a failed renewal.
+    fn has_early_release(self) -> bool {
+        let finding = self.outcome(Hazard::TwoHolders).and_then(|it| it.finding.as_ref());
+        finding.is_some_and(|it| it.plan.delays_release())
+    }
+
     /// Whether the program is known not to have a hazard.
     fn lacks(self, hazard: Hazard) -> bool {
         self.outcome(hazard).is_some_and(|it| it.verdict >= Verdict::Clean && !it.is_in_doubt)
@@ -103,9 +100,9 @@ impl<'a> Evidence<'a> {
 }
 
 /// The requests with one of these roles that were sent after the fault. Of a round at several servers, only that to the
-/// last server is returned, which a fault at some servers spares.
+/// last server is returned, or to the last that the fault has spared.
 fn rounds<'a>(run: &'a Observed, roles: &'a [Role]) -> impl Iterator<Item = &'a Sent> + Clone {
-    let node = run.requests.iter().map(|it| it.node).max();
+    let node = run.requests.iter().map(|it| it.node).max_by_key(|node| (run.spares(*node), *node));
     run.requests.iter().filter(move |it| {
         Some(it.node) == node && roles.contains(&it.role) && (it.sent > 0 || it.has_met_fault)
     })

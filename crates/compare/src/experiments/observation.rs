@@ -1,6 +1,6 @@
 //! The value of one field, and how it is known.
 
-use leasehold_adversary::{Micros, rounded};
+use leasehold_adversary::{Hazard, Micros, rounded};
 use leasehold_model::description::{format_duration, parse_duration};
 use serde::Serialize;
 
@@ -30,6 +30,9 @@ pub struct Observation {
     /// The other values, or parts of a list, with which a program would have looked the same.
     #[serde(skip)]
     alternatives: Vec<&'static str>,
+    /// The hazard under which `test` reports the harm of this value.
+    #[serde(skip)]
+    pub(crate) hazard: Option<Hazard>,
 }
 
 /// A word as a value of TOML.
@@ -55,6 +58,7 @@ impl Observation {
             basis,
             comment: comment.to_owned(),
             alternatives: Vec::new(),
+            hazard: None,
         }
     }
 
@@ -74,6 +78,11 @@ impl Observation {
     pub(super) fn or(mut self, alternatives: impl IntoIterator<Item = &'static str>) -> Self {
         self.alternatives.extend(alternatives);
         self
+    }
+
+    /// Names the hazard under which `test` reports the harm of this value.
+    pub(super) fn causing(self, hazard: Hazard) -> Self {
+        Observation { hazard: Some(hazard), ..self }
     }
 
     /// The value, if it is a time.

@@ -1,39 +1,27 @@
 //! How the program renews its lock, and what it does when that fails.
 
-use leasehold_adversary::{Experiment, Fault, Hazard, Lock, Micros, Observed, Role};
+use leasehold_adversary::{Answer, Experiment, Hazard, Micros, Observed, Role};
 
 use super::{
-    Basis, Evidence, LOOK_UP_TIMEOUT, NOISE, Observation, at_servers, disturbed, early_release,
-    first, release, rounds, seconds, stop, work,
+    Basis, Evidence, LOOK_UP_TIMEOUT, NOISE, Observation, disturbed, early_release, first,
+    late_at_one_server, release, rounds, seconds, stop, work,
 };
 
 /// A rival has the key from the first renewal on.
 pub(super) fn refuse_renewals() -> Experiment {
-    first(Fault::Steal, Role::Renew)
+    first(Answer::DeniedForGood, Role::Renew)
 }
 
 fn fail_one_renewal() -> Experiment {
-    first(Fault::Refusal, Role::Renew)
+    first(Answer::Error, Role::Renew)
 }
 
 fn lose_reply() -> Experiment {
-    first(Fault::ReplyLoss, Role::Renew)
+    first(Answer::ReplyLost, Role::Renew)
 }
 
 pub(super) fn delay_one_renewal() -> Experiment {
-    first(Fault::Overdue, Role::Renew)
-}
-
-fn at_one_server(fault: Fault, lock: &Lock) -> Option<Experiment> {
-    (lock.nodes.len() > 2).then(|| at_servers(fault, Role::Renew, lock, 1))
-}
-
-pub(super) fn experiments(lock: &Lock) -> Vec<Experiment> {
-    [delay_one_renewal(), refuse_renewals(), fail_one_renewal(), lose_reply()]
-        .into_iter()
-        .chain(at_one_server(Fault::Overdue, lock))
-        .chain(early_release::experiments(lock))
-        .collect()
+    first(Answer::LateRequest, Role::Renew)
 }
 
 pub(super) fn fields(evidence: Evidence<'_>) -> Vec<Observation> {
@@ -62,10 +50,12 @@ fn command(evidence: Evidence<'_>) -> Observation {
         Observation::unseen(FIELD, "expire", look_for)
     } else if evidence.has(Hazard::RenewsAnothersLock) {
         Observation::seen(FIELD, "expire", "a renewal changed a rival's key")
+            .causing(Hazard::RenewsAnothersLock)
     } else if !evidence.lacks(Hazard::RenewsAnothersLock) {
         Observation::unseen(FIELD, "expire", look_for)
     } else if evidence.has(Hazard::RenewalRecreatesKey) {
         Observation::seen(FIELD, "acquire_again", "a renewal stored a key that was gone")
+            .causing(Hazard::RenewalRecreatesKey)
     } else if evidence.lacks(Hazard::RenewalRecreatesKey) {
         Observation::seen(
             FIELD,
@@ -152,6 +142,7 @@ fn after_error(field: &'static str, evidence: Evidence<'_>) -> Observation {
         }
         Some(run) if has_missed_turn(run) => {
             Observation::seen(field, "quit", "after an error, the job went on without renewals")
+                .causing(Hazard::RenewerDies)
         }
         Some(_) | None => Observation::unseen(
             field,
@@ -206,6 +197,7 @@ fn reports_loss(evidence: Evidence<'_>) -> Observation {
             "always",
             "it complained about a renewal that ran after the release",
         )
+        .causing(Hazard::RenewalAfterOwnRelease)
     } else if prints_loss && is_stray_ignored {
         Observation::seen(
             FIELD,
@@ -229,7 +221,7 @@ fn reports_loss(evidence: Evidence<'_>) -> Observation {
 
 fn waits_for(evidence: Evidence<'_>) -> Option<Observation> {
     const FIELD: &str = "calls.renewal_waits_for";
-    let run = evidence.run(at_one_server(Fault::Overdue, evidence.lock)?);
+    let run = evidence.run(late_at_one_server(Role::Renew, evidence.lock)?);
     let is_delayed = run.zip(evidence.lock.interval).and_then(|(run, turn)| {
         let next = next_renewal(run, true);
         if next.or(release(run)).unwrap_or(run.until) > turn + 2 * NOISE {

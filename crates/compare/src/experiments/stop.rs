@@ -1,6 +1,8 @@
 //! How the program stops its renewer and releases its lock, and what that shows about its token and its connections.
 
-use leasehold_adversary::{Experiment, Fault, Hazard, Lock, Micros, Observed, Role, SECOND, Sent};
+use leasehold_adversary::{
+    Answer, Experiment, Fault, Hazard, Micros, Observed, Role, SECOND, Sent,
+};
 
 use super::{
     Basis, Evidence, NOISE, Observation, RELEASES, acquisition, disturbed, first, renewal, rounds,
@@ -10,22 +12,15 @@ use super::{
 /// A renewal is held while the work ends, but only for as long as the lease allows.
 const HOLD_BRIEFLY: Experiment = Experiment::LastRenewal(Fault::Hold);
 /// The last renewal of a job is held for all of `--patience`, which shows a wait with a timeout.
-const HOLD_LONG: Experiment = Experiment::LastRenewal(Fault::Overdue);
+const HOLD_LONG: Experiment = Experiment::LastRenewal(Fault::LongHold);
 
 /// The release meets the key of an earlier run.
 pub(super) fn replace_key() -> Experiment {
-    first(Fault::Steal, Role::Release)
+    first(Answer::DeniedForGood, Role::Release)
 }
 
 fn lose_reply() -> Experiment {
-    first(Fault::ReplyLoss, Role::Release)
-}
-
-pub(super) fn experiments(lock: &Lock) -> Vec<Experiment> {
-    if !lock.is_ever_released() {
-        return Vec::new();
-    }
-    vec![HOLD_BRIEFLY, HOLD_LONG, replace_key(), lose_reply()]
+    first(Answer::ReplyLost, Role::Release)
 }
 
 pub(super) fn fields(evidence: Evidence<'_>) -> Vec<Observation> {
@@ -48,7 +43,8 @@ pub(super) fn has_constant_token(evidence: Evidence<'_>) -> Option<bool> {
 fn token(evidence: Evidence<'_>) -> Observation {
     const FIELD: &str = "options.token";
     match has_constant_token(evidence) {
-        Some(true) => Observation::seen(FIELD, "constant", "two processes stored the same value"),
+        Some(true) => Observation::seen(FIELD, "constant", "two processes stored the same value")
+            .causing(Hazard::DeletedByAnothersRelease),
         Some(false) => Observation::assumed(
             FIELD,
             "unique",
@@ -72,6 +68,7 @@ fn acquire(evidence: Evidence<'_>) -> Observation {
             "setnx_then_expire",
             "one command stored the key, and another set its TTL",
         )
+        .causing(Hazard::NoTtl)
     } else {
         Observation::seen(FIELD, "set_nx_px", "one command stored the key with its TTL")
     }
@@ -100,6 +97,7 @@ fn release(evidence: Evidence<'_>) -> Observation {
         )
     } else if last_request.is_some_and(|it| it.role == Role::Check) {
         Observation::seen(FIELD, "get_then_del", "it read the key, and then deleted a rival's")
+            .causing(Hazard::DeletedByAnothersRelease)
     } else if evidence
         .run(replace_key())
         .and_then(disturbed)
@@ -112,6 +110,7 @@ fn release(evidence: Evidence<'_>) -> Observation {
         )
     } else {
         Observation::seen(FIELD, "del", "it deleted a rival's key")
+            .causing(Hazard::DeletedByAnothersRelease)
     }
 }
 
@@ -145,11 +144,11 @@ fn race(run: &Observed) -> Option<(&Sent, &Sent)> {
     let mut held = run.requests.iter().filter(|it| it.has_met_fault);
     held.find_map(|held| {
         // A long hold ends when the client hangs up, and a brief one does not tell when that was.
-        let awaited_until = match (held.is_abandoned, run.experiment) {
+        let awaited_until = match (held.is_abandoned, run.plan.has(Fault::LongHold)) {
             (false, _) => held.ran,
-            (true, HOLD_LONG) if has_waited_until_exit(run, held) => held.ran + 1,
-            (true, HOLD_LONG) => held.ran - NOISE,
-            (true, _) => return None,
+            (true, true) if has_waited_until_exit(run, held) => held.ran + 1,
+            (true, true) => held.ran - NOISE,
+            (true, false) => return None,
         };
         let is_early = |it: &&Sent| {
             it.role == Role::Release
@@ -226,14 +225,20 @@ fn stop(evidence: Evidence<'_>) -> Vec<Observation> {
         let comment = "the release was sent while a renewal was under way";
         return match sleep(evidence) {
             Some(time) => vec![
-                steps(&["cancel", "sleep", "release"], Basis::Observed, comment).or(without_join),
+                steps(&["cancel", "sleep", "release"], Basis::Observed, comment)
+                    .or(without_join)
+                    .causing(Hazard::RenewalAfterOwnRelease),
                 Observation::seen(
                     "lifecycle.sleep",
                     &seconds(time),
                     "the time between the work and the release",
                 ),
             ],
-            None => vec![steps(&["cancel", "release"], Basis::Observed, comment).or(without_join)],
+            None => vec![
+                steps(&["cancel", "release"], Basis::Observed, comment)
+                    .or(without_join)
+                    .causing(Hazard::RenewalAfterOwnRelease),
+            ],
         };
     }
     let has_waited = evidence.run(HOLD_BRIEFLY).is_some() || work::waits_for_renewal(evidence);

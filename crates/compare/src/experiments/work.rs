@@ -1,9 +1,9 @@
 //! What the undisturbed runs measure, and when the work ends if its lease is lost.
 
-use leasehold_adversary::{Fault, Hazard, Verdict};
+use leasehold_adversary::{Answer, Cell, CellResult, Hazard, Role, Share, Verdict};
 
 use super::renewal::{delay_one_renewal, refuse_renewals};
-use super::{Basis, Evidence, NOISE, Observation, disturbed, seconds};
+use super::{Basis, Evidence, NOISE, Observation, disturbed, first, seconds};
 use crate::rules::{NODES, RENEW_EVERY, TTL};
 
 /// Work that has never had a lease, or goes on after its release. No field states that, but work that ignores its lease
@@ -14,12 +14,7 @@ const WITHOUT_LEASE: [Hazard; 3] =
 pub(super) fn fields(evidence: Evidence<'_>) -> Vec<Observation> {
     let lock = evidence.lock;
     let mut fields = vec![
-        Observation::new(
-            NODES,
-            lock.nodes.len(),
-            Basis::Observed,
-            "the servers that had the key; --nodes offers more",
-        ),
+        nodes(evidence),
         Observation::seen(TTL, &seconds(lock.ttl.unwrap_or(0)), "the TTL of the key"),
         renew_every(evidence),
         ends(evidence),
@@ -27,6 +22,43 @@ pub(super) fn fields(evidence: Evidence<'_>) -> Vec<Observation> {
     fields.extend(during_renewal(evidence));
     fields.extend(faults(evidence));
     fields
+}
+
+/// The model takes for granted that each call needs a true majority. Only the cells at a bare majority can refute that,
+/// and only if the work shows what the program has made of their answers.
+fn nodes(evidence: Evidence<'_>) -> Observation {
+    let count = evidence.lock.nodes.len();
+    let is_missed = |(cell, result): &(Cell, CellResult)| {
+        cell.share == Share::Majority
+            && matches!(cell.role, Role::Acquire | Role::Renew)
+            && *result == CellResult::Missed
+    };
+    let hazards = [
+        Hazard::WorksAfterDenial,
+        Hazard::FailsOpen,
+        Hazard::WorksAfterRefusedRenewal,
+        Hazard::WorksAfterExpiry,
+    ];
+    let is_tested = hazards.into_iter().all(|it| evidence.lacks(it) || evidence.has(it))
+        && !evidence.results.table.iter().any(is_missed);
+    if count == 1 || is_tested {
+        Observation::new(
+            NODES,
+            count,
+            Basis::Observed,
+            "the servers that had the key; --nodes offers more",
+        )
+    } else {
+        let comment = "the servers that had the key; make sure that each acquisition and renewal needs more than half of them, and not of those that answer";
+        Observation::new(NODES, count, Basis::Assumed, comment)
+    }
+}
+
+/// Whether the work was seen to stop early after a slow grant, so that its lease does not count from the reply.
+fn counts_from_request(evidence: Evidence<'_>) -> bool {
+    evidence
+        .run(first(Answer::Slow, Role::Acquire))
+        .is_some_and(|run| run.is_cut_short && !run.steps.is_empty())
 }
 
 fn renew_every(evidence: Evidence<'_>) -> Observation {
@@ -57,8 +89,12 @@ fn renew_every(evidence: Evidence<'_>) -> Observation {
 
 pub(super) fn ends(evidence: Evidence<'_>) -> Observation {
     const FIELD: &str = "lifecycle.work_ends";
-    if let Some(hazard) = WITHOUT_LEASE.into_iter().find(|hazard| evidence.has(*hazard)) {
-        return Observation::seen(FIELD, "never", &format!("it worked without the lock: {hazard}"));
+    let has_own_field = |hazard| hazard == Hazard::TwoHolders && evidence.has_early_release();
+    if let Some(hazard) =
+        WITHOUT_LEASE.into_iter().find(|it| evidence.has(*it) && !has_own_field(*it))
+    {
+        return Observation::seen(FIELD, "never", &format!("it worked without the lock: {hazard}"))
+            .causing(hazard);
     }
     let late_work = || Hazard::WORK_AFTER_LOSS.into_iter().chain([Hazard::StartsAfterExpiry]);
     // A clean verdict has a remark if the work went on, and only a fencing token has stopped it.
@@ -76,12 +112,14 @@ pub(super) fn ends(evidence: Evidence<'_>) -> Observation {
             FIELD,
             "on_failure",
             &format!("a refused renewal ended the work, but it has {hazard}"),
-        ),
+        )
+        .causing(hazard),
         (Some(hazard), _) => Observation::seen(
             FIELD,
             "never",
             &format!("it worked after its lease had ended: {hazard}"),
         )
+        .causing(hazard)
         .or(["on_failure"]),
         // With a short timeout, work that only stops at a failed renewal is in time too, unless its renewer stalls.
         (None, _) if has_stopped && needs_grant && evidence.renews() => Observation::assumed(
@@ -90,6 +128,13 @@ pub(super) fn ends(evidence: Evidence<'_>) -> Observation {
             "the work stopped in time; make sure that each step reads the clock, that the lease counts from before each \
              request, and that a late renewal does not resume the work. Write \"on_failure\" if only a failed renewal stops it, and no clock",
         ),
+        (None, _) if has_stopped && needs_grant && !counts_from_request(evidence) => {
+            Observation::assumed(
+                FIELD,
+                "at_expiry",
+                "the work stopped in time; make sure that the lease counts from before the request, and not from its reply",
+            )
+        }
         (None, _) if has_stopped && needs_grant => Observation::seen(
             FIELD,
             "at_expiry",
@@ -137,7 +182,7 @@ pub(super) fn during_renewal(evidence: Evidence<'_>) -> Option<Observation> {
 /// The faults that `check` needs in order to see what `test` has found.
 fn faults(evidence: Evidence<'_>) -> Vec<Observation> {
     let renewer = evidence.outcome(Hazard::RenewerNeverStops).and_then(|it| it.finding.as_ref());
-    let renews_late_grant = renewer.is_some_and(|finding| finding.plan.has(Fault::Overdue));
+    let renews_late_grant = renewer.is_some_and(|finding| finding.plan.has_late_attempt());
     let needs_pause = evidence.has(Hazard::WorksAfterPause)
         && during_renewal(evidence).is_some_and(|it| it.is("waits"));
     let faults = Vec::from_iter(
@@ -160,6 +205,7 @@ fn faults(evidence: Evidence<'_>) -> Vec<Observation> {
             "keeps_renewing",
             "a grant was renewed after its caller had given up",
         )
+        .causing(Hazard::RenewerNeverStops)
     });
     listed.into_iter().chain(on_cancel).collect()
 }

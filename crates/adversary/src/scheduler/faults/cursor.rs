@@ -32,6 +32,8 @@ struct Position {
     next: usize,
     /// The requests since the last step, by key and role. Renewals are counted for each lease, identified by its start.
     counts: BTreeMap<(Key, Role, Option<Micros>), u32>,
+    /// Whether this server has yet to get its request of the round that the last step has met at other servers.
+    is_behind: bool,
 }
 
 impl Cursor {
@@ -74,24 +76,43 @@ impl Cursor {
             self.skip_or_select(play, ledger, request);
         }
         self.may_disturb(play, key).then_some(())?;
-        let (index, step) = self.next(play, self.nodes[request.node].next)?;
+        let is_meant = |step: &Step| step.role == role && step.is_at(request.node);
+        let passed = self.nodes[request.node].next;
+        let lasting = self.lasting(play, passed).rfind(|(_, step)| is_meant(step));
+        let Some((index, step)) = self.next(play, passed) else { return lasting };
         let position = &mut self.nodes[request.node];
+        if std::mem::take(&mut position.is_behind) && role == step.role {
+            return lasting;
+        }
         let lease = ledger.latest(key).filter(|_| role == Role::Renew).map(|lease| lease.from);
-        let count = position.counts.entry((key.clone(), role, lease)).or_default();
-        *count += 1;
-        let is_due = step.role == role
-            && step.number.is_none_or(|number| number == *count)
-            && step.is_at(request.node);
-        if !is_due {
-            return None;
+        let counted = (key.clone(), role, lease);
+        let count = *position.counts.entry(counted.clone()).and_modify(|it| *it += 1).or_insert(1);
+        if !is_meant(&step) || step.number.is_some_and(|number| number != count) {
+            return lasting;
         }
-        // A step without a number, as in `hold renew#each`, stays due for all further requests.
-        if step.number.is_some() {
-            self.target = Some(key.clone());
-            self.advance(index, |node| node == request.node || !step.is_at(node));
+        self.target = self.target.take().or(step.number.map(|_| key.clone()));
+        // A next step that includes one of this step's servers means the next round, also at the servers that are spared.
+        let needs_next_round = self.next(play, index + 1).is_some_and(|(_, next)| {
+            next.role == role && (0..MAX_NODES).any(|node| next.is_at(node) && step.is_at(node))
+        });
+        for (node, other) in self.nodes.iter_mut().enumerate() {
+            if !step.is_at(node) && other.next <= index {
+                other.is_behind = needs_next_round && other.counts.get(&counted) < Some(&count);
+            }
         }
+        self.advance(index, |node| node == request.node || !step.is_at(node));
         self.note_latest(index, request.arrived);
         Some((index, step))
+    }
+
+    /// This copy's steps before this index that have no number, as in `hold renew#each`. They stay due for good.
+    fn lasting<'a>(
+        &self,
+        play: &'a Play,
+        end: usize,
+    ) -> impl DoubleEndedIterator<Item = (usize, Step)> + use<'a> {
+        let (passed, copy) = (play.plan.steps[..end].iter().copied().enumerate(), self.copy);
+        passed.filter(move |(_, step)| step.copy == copy && step.number.is_none())
     }
 
     /// For a plan that leaves some leases alone first: decides whether the key of an attempt may be disturbed from now
@@ -122,14 +143,20 @@ impl Cursor {
         mut leases: impl Iterator<Item = (&'a Key, Micros)>,
         now: Micros,
     ) -> Option<(usize, Key)> {
-        let (index, step) = self.upcoming(play).filter(|(_, step)| step.role == Role::Work)?;
+        let is_meant = |(_, step): &(usize, Step)| step.role == Role::Work;
+        let lasting =
+            self.lasting(play, self.latest.map_or(0, |(index, _)| index + 1)).rfind(is_meant);
+        let upcoming = self.upcoming(play).filter(is_meant);
+        upcoming.or(lasting)?;
         let (key, from) = leases.find(|(key, _)| self.may_disturb(play, key))?;
         let key = key.clone();
         let count = self.work.entry((key.clone(), from)).or_default();
         *count += 1;
-        if step.number.is_some_and(|number| number != *count) {
-            return None;
-        }
+        let Some((index, _)) =
+            upcoming.filter(|(_, step)| step.number.is_none_or(|it| it == *count))
+        else {
+            return lasting.map(|(index, _)| (index, key));
+        };
         self.target = Some(key.clone());
         self.advance(index, |_| true);
         self.note_latest(index, now);
@@ -148,7 +175,8 @@ impl Cursor {
     fn advance(&mut self, index: usize, is_done: impl Fn(usize) -> bool) {
         for (node, position) in self.nodes.iter_mut().enumerate() {
             if is_done(node) && position.next <= index {
-                *position = Position { next: index + 1, counts: BTreeMap::new() };
+                position.next = index + 1;
+                position.counts.clear();
             }
         }
         self.work.clear();

@@ -1,6 +1,6 @@
 //! How long faults last, and when a run has had its time. A job also ends by itself, and a service never does.
 
-use super::goal::is_decided;
+use super::goal::{has_recovered, is_decided};
 use super::requests::Pending;
 use super::{Faults, PAST_EXPIRY};
 use crate::analysis::ledger::Ledger;
@@ -33,7 +33,14 @@ impl Faults {
         }
         let has_had_all_faults = self.copies[0].cursor.upcoming(&self.play).is_none();
         let is_time_up = if self.play.tests_recovery() && has_had_all_faults {
-            may_analyse && has_had_time_to_recover(&self.play, &run.log)
+            // A cell must first have had its time to show other hazards.
+            if self.play.is_cell && !self.is_time_up(run) {
+                false
+            } else if self.play.is_cell && may_analyse && has_recovered(&self.play, &run.log) {
+                return Some(End::Decided);
+            } else {
+                may_analyse && has_had_time_to_recover(&self.play, &run.log)
+            }
         } else {
             self.is_time_up(run)
         };
@@ -170,10 +177,20 @@ fn time_to_show_effect(play: &Play, step: Step, has_raced: bool) -> Micros {
     match (step.fault, step.role) {
         // These faults are over by then, and only what happens during them or at their end is of interest.
         (Fault::Delay, _) => delay(play),
+        (_, Role::Work) if step.number.is_none() => profile.duration + after_expiry,
         (Fault::Stall | Fault::ShortStall, _) => ttl + PAST_EXPIRY,
         (Fault::Late, _) => longest_lateness(play) + SECOND,
         (Fault::Overdue, _) => profile.patience + notice + SECOND,
         (Fault::Hold, _) => time_after_held_renewal(play, step, has_raced),
+        (Fault::LongHold, _) => profile.patience + time_after_held_renewal(play, step, has_raced),
+        // A lost reply to the release is judged by the exit code, and a service has none for each job.
+        (Fault::ReplyLoss, Role::Release) if !profile.is_service() => profile.duration + RECOVERY,
+        // Here the request itself shows whether it deletes a rival's key.
+        (Fault::Steal, Role::Release | Role::Cleanup) => 2 * SECOND,
+        // Work beside a release shows at once, and so does what the program sends when the release has failed.
+        (_, Role::Release | Role::Cleanup) if step.fault != Fault::Scripts => {
+            after_expiry.min(notice + RECOVERY)
+        }
         // A majority is left, so the program gets several TTLs to show that it can still do a job.
         (Fault::Down | Fault::Partition, _) if step.is_at_one_node() => {
             (3 * ttl + SECOND).clamp(RECOVERY, 60 * SECOND)
@@ -181,18 +198,17 @@ fn time_to_show_effect(play: &Play, step: Step, has_raced: bool) -> Micros {
         (Fault::Steal, Role::Acquire) if is_known_to_keep_waiting(play, step) => {
             time_to_give_up(play).min(notice + SECOND)
         }
-        (Fault::Down | Fault::Outage | Fault::Steal, Role::Acquire) => time_to_give_up(play),
+        (Fault::Down | Fault::Outage | Fault::Steal | Fault::Partition, Role::Acquire) => {
+            time_to_give_up(play)
+        }
+        (Fault::Refusal, Role::Acquire) if step.number.is_none() => time_to_give_up(play),
         (Fault::Outage, Role::Start) => lock.lead + time_to_give_up(play),
-        // A lost reply to the release is judged by the exit code, and a service has none for each job.
-        (Fault::ReplyLoss, Role::Release) if profile.is_service() => 2 * SECOND,
-        (Fault::ReplyLoss, Role::Release) => profile.duration + RECOVERY,
-        // Here the request itself shows whether it deletes a rival's key, or creates a lost one.
-        (Fault::Steal, Role::Release | Role::Cleanup) => 2 * SECOND,
+        // Here the request itself shows whether it creates a lost key.
         (Fault::Amnesia, _) if play.wanted == [Hazard::RenewalRecreatesKey] => {
             after_expiry.min(RECOVERY)
         }
         // The time to try again after a failed try does not depend on the TTL.
-        (Fault::Busy | Fault::Reset | Fault::Refusal, Role::Acquire)
+        (Fault::Busy | Fault::Reset | Fault::Refusal | Fault::ShortOutage, Role::Acquire)
             if ttl > RECOVERY || profile.ignores_work =>
         {
             RECOVERY

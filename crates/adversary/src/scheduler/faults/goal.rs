@@ -1,13 +1,16 @@
 //! What a run with faults waits for. Once it has seen that, it ends before its deadline.
 
+use leasehold_history::Severity;
+
 use crate::analysis::Run;
 use crate::guesses::thresholds::{OUTPUT_LAG, PACES_AT_WORK};
 use crate::inference::waiter::Waiter;
 use crate::log::{Events, Log, MS, Micros, SECOND};
 use crate::oracles::judgement::{are_aims_answered, violations};
-use crate::oracles::{Basis, Violation};
+use crate::oracles::slow_reply::has_timed_out;
+use crate::oracles::{Basis, Violation, oracle_of};
 use crate::profile::play::Play;
-use crate::{Fault, Plan};
+use crate::{Fault, Hazard, Plan};
 
 /// How long a client gets to notice that its server is back.
 const RECONNECTION: Micros = SECOND;
@@ -66,8 +69,21 @@ impl Goal {
 /// copy must have answered the hazards that it aims at. Several copies are mostly done at the first violation, or once
 /// one has wiped the other's keys, after which nothing counts. Otherwise, what they wait for depends on their faults.
 pub(crate) fn is_decided(play: &Play, log: &Log) -> bool {
+    // Such a cell also shows what the program does much later: how it recovers, or when it gives up.
+    if play.is_cell
+        && (play.tests_recovery() || play.plan.has(Fault::Overdue) && play.plan.steps.len() == 1)
+    {
+        return false;
+    }
     let run = &Run::new(play, log);
     match Goal::of(&play.plan) {
+        _ if has_timed_out(run) => true,
+        Goal::Hazards if play.is_cell && play.wanted.is_empty() => {
+            !run.first().unprotected.is_empty()
+                && violations(run)
+                    .iter()
+                    .any(|it| it.basis == Basis::Work && it.hazard.severity() == Severity::Error)
+        }
         Goal::Hazards => are_aims_answered(run),
         Goal::FreeKey => has_reacted_to_free_key(run),
         _ if run.contention.has_wiped || has_shown_violation(run) => true,
@@ -77,6 +93,12 @@ pub(crate) fn is_decided(play: &Play, log: &Log) -> bool {
         Goal::Reconnection => has_reacted_to_reconnection(run),
         goal @ (Goal::WholeJob | Goal::Takeover) => have_waiters_had_chance(run, goal),
     }
+}
+
+/// Whether a service has gone on as usual since its faults ended.
+pub(super) fn has_recovered(play: &Play, log: &Log) -> bool {
+    play.profile.is_service()
+        && oracle_of(Hazard::NeverRecovers).is_some_and(|it| it.has_held(&Run::new(play, log)))
 }
 
 /// For a run that deletes a key just before the second copy asks for it, to learn whether the key is a lock: whether

@@ -36,6 +36,12 @@ impl Faults {
             let time = if self.play.profile.listens_briefly { LISTEN / 2 } else { LISTEN };
             pending.phase = Phase::Listening(run.now() + time);
         }
+        if message.has_hung_up
+            && matches!(pending.fault(), Some(Fault::JustInTime | Fault::ReplyDelay))
+        {
+            let now = run.now();
+            run.amend(message.entries, |request| request.hung_up = request.hung_up.or(Some(now)));
+        }
         if keeps_holding(pending.phase, message, run) {
             Decision::Hold(run.soon())
         } else if pending.loses_reply() {
@@ -66,6 +72,7 @@ impl Faults {
             }
             (Some(Fault::ReplyLoss), _) => 0,
             (Some(Fault::ReplyDelay), _) => ttl + PAST_EXPIRY,
+            (Some(Fault::JustInTime), _) => self.latest_reply(pending, message, run) - now,
             (Some(Fault::SlowReply), _) => {
                 // A slow reply must still be in time. For a renewal, that is before the unrenewed lease would end.
                 let left =
@@ -85,6 +92,29 @@ impl Faults {
             _ => 0,
         };
         Phase::ReplyDue(now + delay)
+    }
+
+    /// When a reply is just in time: before the program's timeout, if that is known, and shortly before its lease ends.
+    /// A grant must also leave the time for a first step, which would otherwise seem to have begun without the lease.
+    fn latest_reply(&self, pending: &Pending, message: &Message<'_>, run: &RunState) -> Micros {
+        let lock = self.play.target();
+        let request = &message.requests[pending.position];
+        // A client that asks its servers in turn counts its lease from its request to the first.
+        let is_single_round = pending.step.is_some_and(|step| step.number.is_some());
+        let round = self.copies[message.copy].cursor.latest.filter(|_| is_single_round);
+        let fresh_lease = round.map_or(request.arrived, |(_, at)| at) + lock.ttl.unwrap_or(0);
+        let end = if matches!(request.role(), Some(Role::Acquire | Role::Arm)) {
+            fresh_lease - lock.longest(|lease| lease.first_step)
+        } else {
+            let logged = message
+                .entries
+                .get(pending.position)
+                .and_then(|it| run.log.entries.get(*it)?.event.request());
+            logged
+                .and_then(|it| it.before.as_ref())
+                .map_or(fresh_lease, |key| key.expires.min(fresh_lease))
+        };
+        (end - lock.stall_margin()).min(request.arrived + self.play.longest_reply.unwrap_or(NEVER))
     }
 }
 

@@ -5,7 +5,7 @@ use super::deadline::{LATE, delay, longest_lateness};
 use crate::guesses::thresholds::{ASSUMED_TTL, Percent};
 use crate::log::{Event, Key, MS, Micros, Request, SECOND};
 use crate::scheduler::{Decision, Message, Outage, Rival, RunState, Tampering};
-use crate::{Fault, Role, Step};
+use crate::{Fault, Step};
 
 /// [`Fault::Linger`] holds a request for at most half a TTL, and at most this long.
 const LONGEST_LINGER: Micros = 2 * SECOND;
@@ -21,7 +21,7 @@ const AFTER_GRANT: Micros = 30 * MS;
 /// A request on a lock, until its reply is delivered.
 pub(super) struct Pending {
     /// The step of the plan that the request has met.
-    step: Option<Step>,
+    pub(super) step: Option<Step>,
     /// The position of the disturbed key among those of the request.
     pub(super) position: usize,
     /// The server, and the disturbed key.
@@ -66,7 +66,8 @@ impl Pending {
     /// Whether this is a renewal that [`Fault::Hold`] has delayed and that has not run yet, so that a release can still
     /// overtake it.
     pub(super) fn is_held_renewal(&self) -> bool {
-        self.fault() == Some(Fault::Hold) && matches!(self.phase, Phase::Held(_) | Phase::Sent)
+        matches!(self.fault(), Some(Fault::Hold | Fault::LongHold))
+            && matches!(self.phase, Phase::Held(_) | Phase::Sent)
     }
 }
 
@@ -114,8 +115,7 @@ impl Faults {
             copy,
             Event::Fault { step: index, lock, fault, role, node: Some(node), key: key.clone() },
         );
-        self.copies[copy].rival_waits |=
-            fault == Fault::ReplyDelay || (fault, role) == (Fault::Refusal, Role::Renew);
+        self.copies[copy].rival_waits |= step.lets_rival_in();
         if fault == Fault::Delay {
             self.copies[copy].delayed_until = run.now() + delay(&self.play);
         } else if let Some(outage) = self.outage(fault, node) {
@@ -180,7 +180,7 @@ impl Faults {
             rival_waits && has_lease_expired || matches!(fault, Some(Fault::Steal | Fault::Busy));
         Tampering {
             position: pending.position,
-            deletes_key: matches!(fault, Some(Fault::Amnesia | Fault::Steal)),
+            deletes_key: pending.step.is_some_and(|step| step.removes_key()),
             forgets_scripts: fault == Some(Fault::Scripts),
             rival: has_rival.then(|| Rival {
                 dump: self.play.target().rival.clone(),
@@ -206,12 +206,17 @@ impl Faults {
         match pending.fault() {
             // A renewal waits for the release. A release that is queued behind it on its connection cannot overtake it,
             // and so ends the wait too.
-            Some(Fault::Hold) => {
+            Some(fault @ (Fault::Hold | Fault::LongHold)) => {
                 let is_release = |signature: &&str| {
                     lock.usages.get(*signature).is_some_and(|usage| usage.releases)
                 };
                 let has_release = pending.is_overtaken || message.behind.iter().any(is_release);
-                !has_release && run.now() < self.end_of_hold(pending, since, copy.last_work)
+                let has_time = if fault == Fault::Hold {
+                    run.now() < self.end_of_hold(pending, since, copy.last_work)
+                } else {
+                    !message.has_hung_up && run.now() < since + self.play.profile.patience
+                };
+                !has_release && has_time
             }
             Some(Fault::Late) => {
                 self.awaits_next_try(&message.requests[pending.position], since, message, run)

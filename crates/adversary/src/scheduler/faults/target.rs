@@ -2,6 +2,7 @@
 
 use super::Faults;
 use super::admission::Admission;
+use super::work::Interruption;
 use crate::log::{Event, Key};
 use crate::scheduler::{Message, Outage, RunState};
 use crate::{Fault, Role};
@@ -47,7 +48,10 @@ impl Faults {
         let now = run.now();
         copy.last_work = now;
         copy.steps += usize::from(copy.admission != Admission::Starting);
-        if copy.admission != Admission::Admitted {
+        // A line that is read during a pause was printed before it, and must not begin another.
+        if copy.admission != Admission::Admitted
+            || copy.interruptions.iter().any(Interruption::is_pause)
+        {
             return None;
         }
         if play.target().is_opaque {

@@ -20,6 +20,12 @@ pub(super) struct Interruption {
     awaits: Option<Awaited>,
 }
 
+impl Interruption {
+    pub(super) fn is_pause(&self) -> bool {
+        self.step.fault.pauses()
+    }
+}
+
 enum Awaited {
     /// The other copies have done so many steps in all.
     Takeover(usize),

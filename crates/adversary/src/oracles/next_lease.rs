@@ -1,0 +1,75 @@
+//! Compares the leases that follow a fault with those of the undisturbed runs. A new grant alone is no recovery, since
+//! the fault may have ended the renewer for good.
+
+use super::stalls::has_heavy_stalls;
+use crate::analysis::Run;
+use crate::analysis::ledger::Lease;
+use crate::guesses::thresholds::{PACES_AT_WORK, SLOW_START, TIGHT_RENEWAL};
+use crate::log::Micros;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Health {
+    /// The lease has run its usual course. For a leader, that means a whole TTL.
+    Healthy,
+    /// The lease was in use while a renewal was overdue.
+    NotRenewed,
+    /// The lease has ended without work, although all undisturbed ones had some.
+    Unused,
+    /// The lease still goes on, or stalls of the machine may have cost it.
+    Unknown,
+}
+
+/// The health of each lease that has begun since the faults ended, or that a leader has kept through them.
+pub(super) fn leases_since(run: &Run<'_>, since: Micros) -> Vec<Health> {
+    let leases = run.first().ledger.leases.iter().enumerate();
+    let of_lock = leases.filter(|(_, lease)| lease.lock == run.play.lock && lease.until > since);
+    let health = |(index, lease): (usize, &Lease)| {
+        let health = health(run, lease, run.first().steps_of(index).last(), since);
+        // A lease that the fault itself has met may rightly be lost.
+        (lease.from > since || run.lock.is_kept() && health == Health::Healthy).then_some(health)
+    };
+    of_lock.filter_map(health).collect()
+}
+
+fn health(
+    Run { lock, log, profile, .. }: &Run<'_>,
+    lease: &Lease,
+    last_step: Option<Micros>,
+    since: Micros,
+) -> Health {
+    let (from, until) = (lease.from.max(since), lease.until.min(log.until));
+    let has_ended =
+        lease.until < log.until || lease.let_go.is_some() || log.end.has_command_ended();
+    let mut whole_leases = lock.leases().filter(|usual| lock.is_kept() || !usual.is_cut_off);
+    let always_works = profile.shows_work_of(lock)
+        && whole_leases.all(|usual| {
+            usual.steps > 0
+                && (!lock.is_kept()
+                    || usual.length - usual.last_step < PACES_AT_WORK * profile.work.pace)
+        });
+    let lacks_work = always_works && last_step.is_none_or(|at| at <= since);
+    let is_overdue = lock.interval.zip(lock.ttl).is_some_and(|(interval, ttl)| {
+        let usual = TIGHT_RENEWAL.of(interval.max(lock.longest(|usual| usual.quiet)));
+        let used_until =
+            if always_works { last_step.unwrap_or(from) } else { lease.let_go.unwrap_or(until) };
+        used_until.min(until) - lease.last_grant() > usual.max((SLOW_START * interval).min(ttl / 2))
+    });
+    let whole_term = lock.ttl.unwrap_or(0).min(lock.longest(|usual| usual.length));
+    // Without renewals, nothing more is to be seen once the work has begun.
+    let is_whole = match (lock.interval, lock.is_kept()) {
+        (None, _) => true,
+        (Some(_), true) => lease.last_grant() - from > whole_term,
+        (Some(_), false) => has_ended || lease.last_grant() - from > whole_term,
+    };
+    if is_whole && !is_overdue && !lacks_work {
+        Health::Healthy
+    } else if !has_ended || has_heavy_stalls(log, lock, from, until) {
+        Health::Unknown
+    } else if is_overdue {
+        Health::NotRenewed
+    } else if lacks_work {
+        Health::Unused
+    } else {
+        Health::Unknown
+    }
+}
