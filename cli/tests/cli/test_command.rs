@@ -219,7 +219,7 @@ fn bad_input_is_refused_with_its_remedy() {
     refuses(PLAN, &["--html", "plan.toml"], 2, "which is not a page");
     refuses(PLAN, &["--replay", "plan.toml", "--nodes", "3"], 2, "differs from the plan");
     for (from, to, message) in [
-        ("version = 1", "version = 6\nnew = 1", "has version 6, and this program reads 1 to 5"),
+        ("version = 1", "version = 7\nnew = 1", "has version 7, and this program reads 1 to 6"),
         ("nodes = 1", "nodes = 1\ncopies = 0", "copies = 0: choose 1 to 3"),
         ("#1", "#1 c2", "needs copies = 2"),
         ("steal", "term", "term happens at work"),

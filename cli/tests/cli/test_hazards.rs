@@ -173,7 +173,7 @@ fn warnings_do_not_fail_the_test_and_a_lease_that_is_counted_from_the_reply_is_f
         "found",
         "renewal_recreates_key waits_for_all_nodes starts_after_expiry blocked_by_own_key works_after_expiry",
     );
-    let plan = serde_json::json!(["slow_reply acquire#1", "partition renew#1"]);
+    let plan = serde_json::json!(["just_in_time acquire#1", "partition renew#1"]);
     assert_eq!(tested.hazard("works_after_expiry")["plan"], plan);
     assert_eq!(tested.code, 0);
 }
@@ -384,11 +384,32 @@ fn stuck_locks_and_a_job_that_fails_at_its_release_are_warnings() {
 
 #[test]
 #[ignore = "slow"]
-fn exploring_finds_a_hazard_that_no_scenario_aims_at() {
+fn a_cell_finds_a_hazard_that_it_does_not_aim_at() {
     let tested = Tested::new(&["--explore", "1"], "trusts_errors steps=12");
     assert_eq!(tested.hazard("fails_open")["plan"], serde_json::json!(["refusal acquire#1"]));
     assert_eq!(tested.hazard("fails_open")["verdict"], "found");
-    assert!(tested.json["explored"]["plans"].as_u64().unwrap() >= 25);
+    let cells = tested.json["faults"].as_array().unwrap();
+    let error =
+        cells.iter().find(|it| it["request"] == "acquire#1" && it["answer"] == "error").unwrap();
+    assert_eq!(error["hazards"], serde_json::json!(["fails_open"]));
+    assert!(tested.json["explored"]["plans"].as_u64().unwrap() > cells.len() as u64);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_waiter_that_replaces_a_rivals_key_is_accused_only_if_it_does_that_to_a_live_copy() {
+    let verdict = |may_take_over: &str| {
+        let job = format!(
+            r#"now=$(date +%s%3N); token=until-$((now + 2000))
+            take lock:a || {{
+                ask EVAL "return tonumber(redis.call('getrange', KEYS[1], 6, -1))" 1 lock:a || exit 1
+                (({may_take_over})) && ask SET lock:a $token XX PX 2000 || exit 0
+            }}; work; release lock:a"#
+        );
+        Tested::script(&["--key", "lock:a"], &job).hazard("renews_anothers_lock")["verdict"].clone()
+    };
+    assert_ne!(verdict("${reply#:} < now"), "found");
+    assert_eq!(verdict("1"), "found");
 }
 
 #[test]

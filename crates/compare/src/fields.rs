@@ -18,9 +18,8 @@ const ONLY_SUSPECTED: [&str; 4] = [LIBRARY, RENEWER, CANCEL, ACQUIRE_TIMEOUT];
 /// A measured interval also has the time of a renewal, and the delays of the program's timer.
 const INTERVAL_NOISE_PERCENT: Micros = 10;
 
-/// A held renewal must arrive while its lease lasts, or the run would test the loss of the lock instead.
-const SHORT_HOLD: &str =
-    "a renewal is held back only briefly, so a join with a timeout can look like one without";
+/// What limits the evidence for a join.
+const SHORT_HOLD: &str = "a renewal is held back only for --patience, so a join with a longer timeout can look like one without";
 
 /// What is known about a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -112,7 +112,7 @@ fn clean_hazards_observe_only_the_fields_that_they_could_refute() {
     let written = ["ttl", "renew_every", STOP, WORK_ENDS, "options.tries"];
     assert_eq!(case.names(Standing::Observed), [&written[..], &by_default].concat());
     assert_eq!(case.names(Standing::NotObservable), ["library", "lifecycle.on_failure"]);
-    assert!(case.field(STOP).reason.contains("a join with a timeout"));
+    assert!(case.field(STOP).reason.contains("a join with a longer timeout"));
 }
 
 #[test]

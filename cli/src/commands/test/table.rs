@@ -56,7 +56,9 @@ pub(super) fn add_to(report: &mut Report<()>, results: &Results) {
             Share::Minority => "minority",
         });
         for row in of_lock.chunk_by(|(one, _), (other, _)| one.request() == other.request()) {
-            let header = [row[0].0.request()].into_iter().chain(shares.clone().chain(["why"]).map(str::to_owned));
+            let header = [row[0].0.request()]
+                .into_iter()
+                .chain(shares.clone().chain(["why"]).map(str::to_owned));
             report.table(
                 header,
                 row.chunk_by(|(one, _), (other, _)| one.answer == other.answer).map(line),

@@ -224,14 +224,17 @@ impl Ledger {
 
     /// Notes that the program has released a token at one server, whether or not the key still had it. Later renewals
     /// are then strays, until a new attempt uses the token again. The inner release of a re-entrant lock only lowers a
-    /// counter, and releases nothing.
+    /// counter, and releases nothing. Nor does a release that was sent before the token was stored.
     fn track_release(&mut self, token: Token, role: Role, at: Micros, request: &Request) {
         let Some(state) = self.keys.get_mut(&request.key) else { return };
         let Some(holder) = state.holders.get_mut(&token) else { return };
         let promise = &mut holder.promises[request.node];
         if role == Role::Acquire {
             promise.is_released = false;
-        } else if role == Role::Release && request.effect() != Effect::Counted {
+        } else if role == Role::Release
+            && request.effect() != Effect::Counted
+            && request.arrived >= promise.requested_at
+        {
             *promise = Promise { until: promise.until, is_released: true, ..Promise::default() };
             if let Some(lease) = holder.lease {
                 self.leases[lease].let_go.get_or_insert(at);

@@ -18,7 +18,7 @@ use crate::oracles::void::Void;
 use crate::profile::Apart;
 use crate::profile::play::Play;
 use crate::results::{CellResult, Outcome, Results, Scope, Verdict};
-use crate::{Fault, Finding, Hazard, Profile};
+use crate::{Answer, Experiment, Fault, Finding, Hazard, Profile, Role, Share};
 
 /// If jobs vary in length, a defect may show only in some undisturbed runs. This many further ones are played then.
 const MORE_UNDISTURBED: usize = 4;
@@ -318,7 +318,7 @@ impl<P: Player> Campaign<'_, P> {
                 },
             )
         };
-        outcomes.map(soften).collect()
+        outcomes.map(soften).chain(missed_slow_reply(scenario, tally)).collect()
     }
 }
 
@@ -356,4 +356,16 @@ fn hazard_hidden_by_stalls(scenario: &Scenario, tally: &Tally) -> Option<Hazard>
     let is_optional = !scenario.tests_recovery()
         && scenario.aims.iter().all(|(aim, _)| *aim == Hazard::NeverRecovers);
     (is_optional && tally.is_spoilt()).then_some(hazard)
+}
+
+/// Leaves `works_after_expiry` unchecked if the program has accepted no slow reply to its first grant or renewal. No other
+/// cell shows a lease that counts from the reply.
+fn missed_slow_reply(scenario: &Scenario, tally: &Tally) -> Option<(Hazard, Outcome)> {
+    let is_slow = matches!(
+        scenario.experiment,
+        Some(Experiment::Cell(Role::Acquire | Role::Renew, Answer::Slow, Share::All))
+    );
+    let outcome = Outcome::out_of_reach("no slow reply has reached the program in time");
+    (is_slow && tally.hits() == 0 && tally.misses() > 0)
+        .then_some((Hazard::WorksAfterExpiry, outcome))
 }

@@ -210,7 +210,9 @@ impl<P: Player> Campaign<'_, P> {
         });
         let decided =
             waiter.exit().unwrap_or(Micros::MAX).min(asked + SLOW_START * (takeover.at - denied));
-        !has_intruded && (decided < lease.until.min(log.until) || lock.has_deadline)
+        let may_have_awaited_deadline =
+            lock.has_deadline && lock.ttl.is_none_or(|ttl| takeover.at - denied <= ttl);
+        !has_intruded && (decided < lease.until.min(log.until) || may_have_awaited_deadline)
     }
 
     /// The judged runs of a plan, without those that stalls of the machine have spoilt. A run is played only when the

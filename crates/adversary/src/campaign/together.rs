@@ -75,7 +75,8 @@ impl Planner<'_> {
     /// at a renewal. That catches, for example, a shutdown that releases while the work drains. Nothing is added unless
     /// a job goes on for three more steps.
     fn disturb_holder(&mut self) {
-        let Some(&choice) = at_work(self.lock, 3 * self.profile.work.pace).first() else { return };
+        let phases = at_work(self.lock, 3 * self.profile.work.pace);
+        let Some(&choice) = phases.first() else { return };
         let at_work = |fault| plan_for_copies(choice, &[choice.step(fault, Role::Work)]);
         if self.lock.is_opaque {
             // Without known leases, only an overlap shows these two hazards, so their scenarios are not optional.
@@ -83,7 +84,14 @@ impl Planner<'_> {
             self.aim_at(Hazard::WorksAfterPause, aim.clone(), at_work(Fault::Pause));
             self.aim_at(Hazard::WorksAfterExpiry, aim, at_work(Fault::Partition));
         } else if self.program.expires_in_time().is_ok() {
-            self.add_optional(at_work(Fault::Pause));
+            let later = self.later_leases().into_iter().map(|(skip, _)| Choice {
+                skip,
+                number: 1,
+                hits: 1,
+            });
+            for phase in Vec::from_iter(phases.into_iter().chain(later)) {
+                self.add_optional(plan_for_copies(phase, &[phase.step(Fault::Pause, Role::Work)]));
+            }
             self.add_optional(at_work(Fault::Blackout));
         }
         self.add_optional(at_work(Fault::Term));

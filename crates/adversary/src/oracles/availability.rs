@@ -58,11 +58,11 @@ fn shows_jobs(profile: &Profile, lock: &Lock) -> bool {
 
 /// The name for a lock's failure after a fault at a single server, which a majority should have survived. A client that
 /// fails if the server is down needs all servers. One that fails if the server is silent waits for all of them. After a
-/// further fault, a lock may rightly fail, and at the release its job is done.
+/// further fault, a lock may rightly fail, and at a read or a release its job may be done.
 pub(super) fn hazard_of_one_node(run: &Run<'_>, step: Step) -> Option<Hazard> {
     let is_only_fault = run.play.plan.steps.iter().all(|other| other.nodes == step.nodes);
     let leaves_majority = step.is_at_one_node() && is_only_fault && run.lock.nodes.len() > 2;
-    match (step.fault, leaves_majority && step.role != Role::Release) {
+    match (step.fault, leaves_majority && !matches!(step.role, Role::Check | Role::Release)) {
         (Fault::Down, true) => Some(Hazard::NeedsAllNodes),
         (Fault::Partition, true) => Some(Hazard::WaitsForAllNodes),
         _ => None,

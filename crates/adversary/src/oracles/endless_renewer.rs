@@ -89,7 +89,12 @@ fn is_leaked(lock: &Lock, log: &Log, copy: &Activity<'_>, index: usize) -> bool 
     let ttl = lease.ttl.unwrap_or(0);
     let is_last_of_key = leases[index + 1..].iter().all(|later| later.key != lease.key);
     let lasts_until_end = lease.until + ttl > log.until;
-    let last_step = copy.steps_of(index).last().unwrap_or(lease.from);
+    // A release that a fault has kept from its server is not in the log, but shows that the job has lasted until then.
+    let release = log
+        .faults()
+        .find(|(at, _, role)| *role == Role::Release && lease.covers(*at))
+        .map(|(at, ..)| at);
+    let last_step = copy.steps_of(index).last().max(release).unwrap_or(lease.from);
     let hidden_work = if lock.has_work() { 0 } else { HIDDEN_WORK.of(longest) };
     is_last_of_key && lasts_until_end && lease.last_grant() - last_step > hidden_work.max(ttl)
 }

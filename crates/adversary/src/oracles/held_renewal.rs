@@ -19,6 +19,17 @@ pub(super) fn has_met_release(run: &Run<'_>, copy: &Activity<'_>, step: usize) -
         })
 }
 
+/// Whether the job has ended while [`Fault::LongHold`] held its renewal. It has not if it was still renewed a whole
+/// interval afterwards.
+pub(super) fn was_last_renewal(run: &Run<'_>) -> bool {
+    let mut held = run.log.requests().filter(|(_, request)| request.fault == Some(Fault::LongHold));
+    let Some((ran_at, held)) = held.next_back() else { return true };
+    let next_turn = ran_at + run.lock.interval.unwrap_or(0) + JOIN;
+    let mut of_job = later_requests(run.log, held)
+        .take_while(|it| !matches!(it.role(), Some(Role::Acquire | Role::Release)));
+    !of_job.any(|it| it.role() == Some(Role::Renew) && it.arrived > next_turn)
+}
+
 /// Each held renewal, with the time at which its server has finally run it.
 pub(super) fn held_renewals(log: &Log) -> impl Iterator<Item = (Micros, &Request)> {
     log.requests().filter(|(_, request)| request.fault == Some(Fault::Hold))

@@ -109,6 +109,7 @@ fn has_fault_hit(run: &Run<'_>, copy: &Activity<'_>, index: usize) -> bool {
     match (step.fault, step.role) {
         (Fault::Hold, _) => held_renewal::has_met_release(run, copy, index),
         _ if run.log.fired(index).is_none() => may_never_come(&run.play.plan.steps[..=index]),
+        (Fault::LongHold, _) => held_renewal::was_last_renewal(run),
         (Fault::JustInTime, _) if shorter_delay(run).is_some() => false,
         // An attempt must have found the rival's key, and not simply have joined its holders, as with a read lock.
         (Fault::Steal, Role::Acquire) => copy.attempts().any(|attempt| {

@@ -4,13 +4,15 @@
 use super::stalls::has_heavy_stalls;
 use crate::analysis::Run;
 use crate::analysis::ledger::Lease;
-use crate::guesses::thresholds::{PACES_AT_WORK, SLOW_START, TIGHT_RENEWAL};
+use crate::guesses::thresholds::{PACES_AT_WORK, RENEWAL_ROUND, SLOW_START, TIGHT_RENEWAL};
 use crate::log::Micros;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Health {
     /// The lease has run its usual course. For a leader, that means a whole TTL.
     Healthy,
+    /// The lease has ended as usual, but before a renewal was due.
+    Short,
     /// The lease was in use while a renewal was overdue.
     NotRenewed,
     /// The lease has ended without work, although all undisturbed ones had some.
@@ -24,9 +26,17 @@ pub(super) fn leases_since(run: &Run<'_>, since: Micros) -> Vec<Health> {
     let leases = run.first().ledger.leases.iter().enumerate();
     let of_lock = leases.filter(|(_, lease)| lease.lock == run.play.lock && lease.until > since);
     let health = |(index, lease): (usize, &Lease)| {
-        let health = health(run, lease, run.first().steps_of(index).last(), since);
-        // A lease that the fault itself has met may rightly be lost.
-        (lease.from > since || run.lock.is_kept() && health == Health::Healthy).then_some(health)
+        let last_step = run.first().steps_of(index).last();
+        let health = health(run, lease, last_step, since);
+        // A lease that the fault itself has met may rightly be lost, and the program may never have heard of its grant.
+        let has_met_grant = run
+            .first()
+            .attempts()
+            .any(|it| it.request.fault.is_some() && (it.at - lease.from).abs() <= RENEWAL_ROUND);
+        let is_used = last_step.is_some() || !lease.renewals.is_empty();
+        let has_survived =
+            health == Health::Healthy && (run.lock.is_kept() || has_met_grant) && is_used;
+        (lease.from > since && !has_met_grant || has_survived).then_some(health)
     };
     of_lock.filter_map(health).collect()
 }
@@ -62,7 +72,11 @@ fn health(
         (Some(_), false) => has_ended || lease.last_grant() - from > whole_term,
     };
     if is_whole && !is_overdue && !lacks_work {
-        Health::Healthy
+        if lock.interval.is_some() && lease.renewals.is_empty() {
+            Health::Short
+        } else {
+            Health::Healthy
+        }
     } else if !has_ended || has_heavy_stalls(log, lock, from, until) {
         Health::Unknown
     } else if is_overdue {

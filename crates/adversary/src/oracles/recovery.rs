@@ -118,7 +118,11 @@ impl<'a> AfterFaults<'a> {
     /// Whether a job is still asking for the lock, or a service has had a healthy lease again.
     fn has_gone_on(&self) -> bool {
         if self.run.profile.is_service() {
-            leases_since(self.run, self.since).contains(&Health::Healthy)
+            let leases = leases_since(self.run, self.since);
+            // A short lease says nothing about the renewer, so it counts only if no longer one has come in time.
+            let has_only_short =
+                leases.contains(&Health::Short) && !leases.contains(&Health::NotRenewed);
+            leases.contains(&Health::Healthy) || has_only_short && self.run.log.end == End::CutOff
         } else {
             self.requests().any(|it| it.role == Role::Acquire && self.is_recent(it.at))
         }

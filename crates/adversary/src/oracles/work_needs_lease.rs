@@ -6,6 +6,8 @@
 //!   lease needs no steps: it must show nothing of its locked section, and that must show something.
 //! - **Unknown** if no work shows, if lines come that may be work, or if the work outlasts its lease anyway.
 
+use std::collections::BTreeSet;
+
 use leasehold_history::words::duration;
 
 use super::availability::hazard_of_one_node;
@@ -15,9 +17,9 @@ use super::{Basis, Oracle, Violation, left_out};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
 use crate::analysis::unprotected::{Lapse, Unprotected};
-use crate::guesses::thresholds::TIGHT_RENEWAL;
+use crate::guesses::thresholds::{RENEWAL_ROUND, TIGHT_RENEWAL};
 use crate::log::quoting::shortened;
-use crate::log::{End, Events};
+use crate::log::{Effect, End, Events};
 use crate::profile::play::Play;
 use crate::profile::work::quoted_line;
 use crate::results::Outcome;
@@ -181,23 +183,27 @@ fn hazard_of(run: &Run<'_>, work: &Unprotected, last_fault: Option<Step>) -> Opt
         _ if step.fault == Fault::Pause => Some(Hazard::WorksAfterPause),
         Lapse::GoesOn if has_released_early(run, work, step) => Some(Hazard::TwoHolders),
         Lapse::GoesOn => hazard_of_late_work(run, &work.key, step),
-        Lapse::Starts if has_had_grant(run, work, step) => Some(Hazard::StartsAfterExpiry),
-        Lapse::Starts => Some(hazard_of_start(step.fault)),
+        Lapse::Starts => Some(hazard_of_start(run, work, step.fault)),
     }
 }
 
-/// Whether the job's latest try has got a lease although the fault of this `step` has met some of its servers. The
-/// program has then only waited too long for those.
-fn has_had_grant(run: &Run<'_>, work: &Unprotected, step: Step) -> bool {
-    let lease = run
+/// Whether a majority has granted the disturbed try before the work began. The program has then taken no error for a
+/// grant, but has waited too long for some server. The replay of a plan that was saved for `fails_open` keeps that name.
+fn has_had_grant(run: &Run<'_>, work: &Unprotected) -> bool {
+    let since = run.log.fired(0).map_or(0, |(at, _)| at - RENEWAL_ROUND);
+    let on_key = run
         .first()
-        .ledger
-        .leases
+        .requests
         .iter()
-        .rfind(|lease| lease.key == work.key && lease.from < work.at);
-    let is_delay = matches!(step.fault, Fault::Overdue | Fault::Partition | Fault::ShortOutage);
-    (is_delay || step.is_at_one_node())
-        && lease.is_some_and(|lease| lease.let_go.is_none_or(|at| at > work.at))
+        .filter(|it| it.request.key == work.key && (since..=work.at).contains(&it.at));
+    let of_try = on_key
+        .rev()
+        .take_while(|it| !matches!(it.role, Role::Release | Role::Cleanup))
+        .map(|it| it.request);
+    let grants = of_try.filter(|it| it.effect() == Effect::Added && !it.is_abandoned);
+    let has_majority = BTreeSet::from_iter(grants.map(|it| it.node)).len() >= run.lock.quorum();
+    let is_saved_as_error = !run.play.is_cell && run.play.wanted.contains(&Hazard::FailsOpen);
+    run.alone().is_some() && has_majority && !is_saved_as_error
 }
 
 /// Whether the work has gone on beside a release whose reply the fault of this `step` has delayed. The replay of a plan
@@ -219,10 +225,12 @@ fn has_released_early(run: &Run<'_>, work: &Unprotected, step: Step) -> bool {
 /// Names a job that has begun without a lease after this fault. If a rival had the lock, the program has ignored a
 /// denial. If the grant was slow, it has trusted a lease that was already over. Otherwise it has taken an error for a
 /// grant.
-fn hazard_of_start(fault: Fault) -> Hazard {
+fn hazard_of_start(run: &Run<'_>, work: &Unprotected, fault: Fault) -> Hazard {
     if matches!(fault, Fault::Steal | Fault::Busy) {
         Hazard::WorksAfterDenial
-    } else if matches!(fault, Fault::ReplyDelay | Fault::SlowReply | Fault::JustInTime) {
+    } else if matches!(fault, Fault::ReplyDelay | Fault::SlowReply | Fault::JustInTime)
+        || has_had_grant(run, work)
+    {
         Hazard::StartsAfterExpiry
     } else {
         Hazard::FailsOpen

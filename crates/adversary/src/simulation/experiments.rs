@@ -311,3 +311,12 @@ fn a_leader_that_never_releases_has_no_observed_stop() {
         "stop=cancel,release! release=del! token=unique? renewal=compare",
     );
 }
+
+#[test]
+#[ignore = "slow"]
+fn what_the_model_takes_for_granted_is_assumed_unless_a_cell_has_shown_it() {
+    let short = Job { renews: false, steps: 10, ..correct() };
+    assert_fields(Job { is_silent: true, ..short }, 3, "nodes=3?");
+    assert_fields(short, 1, "work_ends=at_expiry");
+    assert_fields(Job { timeout: 600 * MS, ..short }, 1, "work_ends=at_expiry?");
+}

@@ -24,6 +24,7 @@ mod recovery;
 mod reduced;
 mod script;
 mod seeds;
+mod table;
 mod tests;
 mod truth;
 mod world;

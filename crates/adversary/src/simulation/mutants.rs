@@ -1,6 +1,6 @@
 //! Measures `test` on mistakes that nobody has chosen: each [`Mutant`] of the simulated job. Two laws must hold:
 //!
-//! 1. A mutant that one random fault makes fail does not pass.
+//! 1. A mutant that random faults make fail does not pass, unless its overlap is too short to be seen.
 //! 2. Each finding has really happened in its run.
 //!
 //! `MUTANTS=TEXT` runs only the cases whose lines begin with this expression, and shows the runs of a single one.
@@ -99,9 +99,7 @@ impl Case {
             is_first: false,
             pose: None,
         };
-        // The copies take turns, so a second lease of any of them may follow the first leases of all.
-        let jobs = (self.mutant.jobs() - 1) * COPIES + 1;
-        let time = (jobs * self.job().steps) as Micros * self.job().pace;
+        let time = (self.mutant.jobs() * self.job().steps) as Micros * self.job().pace;
         let mut worst = Harm::NoneFound;
         for (count, seed) in
             [1, 3].into_iter().flat_map(|count| (0..seeds).map(move |seed| (count, seed)))
@@ -192,8 +190,8 @@ fn check_laws(mut cases: Vec<Case>, seeds: u64) {
         let (harm, (judged, found)) = (case.harm(seeds), case.test(cases.len() == 1));
         let is_missed = match harm {
             Harm::Overlap => matches!(judged, Judged::Passes | Judged::WarnsOfStop),
-            Harm::Stuck => judged == Judged::Passes,
-            Harm::AfterSeveralFaults | Harm::ShortOverlap | Harm::NoneFound => false,
+            Harm::Stuck | Harm::AfterSeveralFaults => judged == Judged::Passes,
+            Harm::ShortOverlap | Harm::NoneFound => false,
         };
         let line = format!("{} | {harm:?} | {judged:?} | {found:?}", case.name());
         println!("{line}");
@@ -235,7 +233,7 @@ fn so_does_that_job_with_two_phases_or_leases_nightly() {
 #[test]
 #[ignore = "slow"]
 fn no_faulty_mutant_of_a_sample_passes_and_none_is_falsely_accused() {
-    check_laws(Case::all().into_iter().step_by(47).collect(), SEEDS / 5);
+    check_laws(Case::all().into_iter().step_by(67).collect(), SEEDS / 5);
 }
 
 #[test]

@@ -13,8 +13,10 @@ use crate::scheduler::{Control, Decision, Message, Outage, Point, RunState, Sche
 pub(super) const COPIES: usize = 3;
 /// The longest fault, in milliseconds: three TTLs.
 const LONGEST: u64 = 6_000;
+/// The other copies wait for so long, so that the first gets the lock. It meets most of the faults.
+const HEAD_START: Micros = 30 * MS;
 /// How long a run goes on after its last fault has ended.
-const AFTERMATH: Micros = 4 * SECOND;
+const AFTERMATH: Micros = 6 * SECOND;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
@@ -53,7 +55,7 @@ impl RandomFaults {
     pub(super) fn new(seed: u64, count: usize, servers: usize, time: Micros) -> Self {
         let mut rng = Rng::new(seed, 0);
         let all = (1 << servers) - 1;
-        let copy = rng.between(0, COPIES as u64 - 1) as usize;
+        let copy = usize::from(rng.percent(25));
         let mut draw = |_| {
             let mut some_time = |least| {
                 let times = [rng.log_between(least, LONGEST), rng.between(least, LONGEST)];
@@ -100,6 +102,9 @@ impl RandomFault {
 
 impl Scheduler for RandomFaults {
     fn decide(&mut self, message: &Message<'_>, run: &mut RunState) -> Decision {
+        if message.copy > 0 && run.now() < HEAD_START {
+            return Decision::Hold(HEAD_START);
+        }
         if message.point == Point::Arrival {
             for fault in self.faults.iter_mut().filter(|it| it.copy == message.copy) {
                 if fault.is_at(message.node) && fault.strikes(run.now()) {

@@ -4,7 +4,9 @@ use leasehold_history::Severity;
 
 use super::Program;
 use super::caller::{Caller, Reaction};
+use super::decisions::{self, Call, Decision, Mutant, Place};
 use super::job::Job;
+use super::link::Answer;
 use super::machine::Load;
 use super::mistakes::Mistake;
 use crate::campaign::parallel::IS_SINGLE_THREADED;
@@ -56,7 +58,7 @@ fn program(job: Job) -> Program {
 }
 
 impl Program {
-    fn outcome(self, hazard: Hazard) -> Outcome {
+    pub(super) fn outcome(self, hazard: Hazard) -> Outcome {
         IS_SINGLE_THREADED.set(true);
         let mut outcomes = crate::test(&self, &self.options).unwrap().outcomes;
         outcomes
@@ -150,6 +152,21 @@ fn a_replay_tells_a_fix_from_a_wrong_one() {
     let replay = |reaction| program(leader(after_loss(reaction))).replaying(plan.clone());
     replay(Reaction::Hangs).recovery_is(Verdict::Found, "");
     replay(Reaction::GoesOn).recovery_is(Verdict::Clean, "");
+}
+
+#[test]
+fn a_new_grant_is_no_recovery_if_the_renewer_stays_dead() {
+    let plan = "version = 5\nhazard = 'never_recovers'\nnodes = 1\nlock = '*'\nfaults = ['refusal renew#1']";
+    for job in [leader(Caller::default()), Job { steps: 15, ..service(Caller::default()) }] {
+        let replay = |reaction| {
+            let decision = Decision::After(Call::Renew, Answer::Error, reaction);
+            program(Job { mutant: Some(Mutant { decision, place: Place::Everywhere }), ..job })
+                .replaying(plan.parse().unwrap())
+        };
+        replay(decisions::Reaction::QuitsForGood)
+            .recovery_is(Verdict::Found, "did not keep renewing");
+        replay(decisions::Reaction::Stops).recovery_is(Verdict::Clean, "");
+    }
 }
 
 #[test]

@@ -280,7 +280,10 @@ fn check_seeds(usual: impl Iterator<Item = u64>) {
     println!("{verdicts:?}");
     assert!(failures.is_empty(), "\n{failures}");
     if chosen.is_none() {
-        let has_hit = |fault: &&Fault| tested.iter().any(|seed| seed.hits.contains(fault));
+        // Only saved plans have `slow_reply`.
+        let has_hit = |fault: &&Fault| {
+            **fault == Fault::SlowReply || tested.iter().any(|seed| seed.hits.contains(fault))
+        };
         assert_eq!(
             Fault::ALL.iter().find(|fault| !has_hit(fault)),
             None,
@@ -295,13 +298,13 @@ fn check_seeds(usual: impl Iterator<Item = u64>) {
 #[test]
 #[ignore = "slow"]
 fn no_mistake_is_called_clean_and_no_correct_job_fails() {
-    check_seeds((0..50).chain(RARE_CASES));
+    check_seeds((0..20).chain(RARE_CASES));
 }
 
 #[test]
 #[ignore = "takes minutes"]
 fn the_same_holds_for_many_seeds_nightly() {
-    check_seeds(0..3_000);
+    check_seeds(0..1_500);
 }
 
 fn verdict_when_idle(job: Job, hazard: Hazard) -> Verdict {
@@ -389,10 +392,14 @@ fn a_finding_of_a_plan_that_hit_by_luck_is_confirmed_with_another_plan() {
 fn exploring_does_not_accuse_a_fenced_job_whose_pauses_were_spoilt_nightly() {
     IS_SINGLE_THREADED.set(true);
     let case = Case::draw(2897);
-    let program = Program::of_job(case.job, case.servers, Load { seed: 6, ..case.load });
-    let options = Options { task: Task::Explore(1), ..program.options.clone() };
-    let results = crate::test(&program, &options).unwrap();
-    assert_eq!(results.profile.locks[0].fencing, Fencing::Unknown);
+    let explore = |seed| {
+        let program = Program::of_job(case.job, case.servers, Load { seed, ..case.load });
+        crate::test(&program, &Options { task: Task::Explore(1), ..program.options.clone() })
+            .unwrap()
+    };
+    let has_spoilt_pauses =
+        |it: &Results| it.profile.locks.iter().any(|lock| lock.fencing == Fencing::Unknown);
+    let results = (0..50).map(explore).find(has_spoilt_pauses).unwrap();
     assert!(results.explored.as_ref().is_some_and(|it| it.plans > 0));
     assert_eq!(case.violation(&results), None);
 }

@@ -132,7 +132,11 @@ impl Faults {
         let has_settled = lease.is_some_and(|lease| run.now() > lease.from + time_to_settle);
         let is_release_next =
             copy.cursor.upcoming(&self.play).is_some_and(|(_, step)| step.role == Role::Release);
-        copy.pending.values().any(Pending::is_held_renewal) || is_release_next && has_settled
+        // After an earlier fault, the service may release by itself when its lease is lost.
+        let has_reacted =
+            copy.cursor.latest.is_none_or(|(_, at)| run.now() > at + ttl_to_wait_for(&self.play));
+        copy.pending.values().any(Pending::is_held_renewal)
+            || is_release_next && has_settled && has_reacted
     }
 
     /// An earlier deadline for a run whose last fault has ended the renewals of a long lease. The usual
@@ -182,7 +186,13 @@ fn time_to_show_effect(play: &Play, step: Step, has_raced: bool) -> Micros {
         (Fault::Late, _) => longest_lateness(play) + SECOND,
         (Fault::Overdue, _) => profile.patience + notice + SECOND,
         (Fault::Hold, _) => time_after_held_renewal(play, step, has_raced),
-        (Fault::LongHold, _) => profile.patience + time_after_held_renewal(play, step, has_raced),
+        (Fault::LongHold, _) => {
+            if has_raced {
+                profile.patience + time_after_held_renewal(play, step, true)
+            } else {
+                profile.patience + notice + SECOND
+            }
+        }
         // A lost reply to the release is judged by the exit code, and a service has none for each job.
         (Fault::ReplyLoss, Role::Release) if !profile.is_service() => profile.duration + RECOVERY,
         // Here the request itself shows whether it deletes a rival's key.

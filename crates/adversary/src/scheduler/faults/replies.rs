@@ -104,7 +104,16 @@ impl Faults {
         let round = self.copies[message.copy].cursor.latest.filter(|_| is_single_round);
         let fresh_lease = round.map_or(request.arrived, |(_, at)| at) + lock.ttl.unwrap_or(0);
         let end = if matches!(request.role(), Some(Role::Acquire | Role::Arm)) {
-            fresh_lease - lock.longest(|lease| lease.first_step)
+            // A job that begins late, but then goes on for long, would outlast its lease by more than that one step.
+            let rest = lock.ttl.unwrap_or(0) * (100 - SLOW_PERCENT) / 100;
+            let outlasts = lock.longest(|lease| lease.last_step)
+                > rest + self.play.profile.work.time_to_notice();
+            fresh_lease
+                - lock.longest(|lease| lease.first_step).min(if outlasts {
+                    rest - lock.stall_margin()
+                } else {
+                    NEVER
+                })
         } else {
             let logged = message
                 .entries

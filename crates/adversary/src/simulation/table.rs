@@ -1,0 +1,158 @@
+//! The plans of the table of faults: each form does what it says, and a saved plan tells a mistake from its fix.
+
+use super::Program;
+use super::caller::Caller;
+use super::decisions::{Call, Decision, Mutant, Place, Reaction, Start};
+use super::experiments::{correct, learned};
+use super::job::Job;
+use super::link::Answer;
+use super::machine::Load;
+use crate::campaign::parallel::IS_SINGLE_THREADED;
+use crate::log::{Events, Log, MS, SECOND};
+use crate::{CellResult, Fault, Hazard, Role, Step, Verdict};
+
+fn replay(job: Job, servers: usize, hazard: Hazard, faults: &[&str]) -> Program {
+    let plan = format!(
+        "version = 6\nhazard = '{hazard}'\nnodes = {servers}\nlock = '*'\nfaults = {faults:?}"
+    );
+    Program::of_job(job, servers, Load { jitter: MS, ..Load::default() })
+        .replaying(plan.parse().unwrap())
+}
+
+fn last_run(job: Job, servers: usize, faults: &[&str]) -> Log {
+    IS_SINGLE_THREADED.set(true);
+    let program = replay(job, servers, Hazard::WorksAfterExpiry, faults);
+    crate::test(&program, &program.options).unwrap();
+    program.runs.into_inner().unwrap().pop().unwrap().1
+}
+
+fn count(log: &Log, fault: Fault) -> usize {
+    log.faults().filter(|(_, it, _)| *it == fault).count()
+}
+
+fn impatient() -> Job {
+    Job { timeout: 900 * MS, ..correct() }
+}
+
+fn mutated(decision: Decision) -> Job {
+    Job { mutant: Some(Mutant { decision, place: Place::Everywhere }), ..impatient() }
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_fault_happens_at_each_point_that_a_plan_accepts() {
+    let job = Job { steps: 8, ..impatient() };
+    for role in [Role::Start, Role::Acquire, Role::Work, Role::Renew, Role::Release] {
+        for &fault in Fault::ALL {
+            let step = Step::first(fault, role).to_string();
+            if step.parse::<Step>().is_ok() {
+                assert_eq!(count(&last_run(job, 1, &[&step]), fault), 1, "{step}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_step_with_each_stays_due_while_the_plan_goes_on() {
+    assert!(count(&last_run(correct(), 1, &["short_stall work#each"]), Fault::ShortStall) > 5);
+    let log = last_run(correct(), 1, &["refusal renew#each", "reset release#1"]);
+    assert!(count(&log, Fault::Refusal) > 2 && count(&log, Fault::Reset) == 1);
+}
+
+#[test]
+fn a_round_counts_once_also_at_the_servers_that_a_step_spares() {
+    for first in ["reset renew#1 n0", "reset renew#1 n1", "reset renew#1 n2"] {
+        let log = last_run(correct(), 3, &[first, "refusal renew#1"]);
+        let next_round = log
+            .faults()
+            .filter(|(at, fault, _)| *fault == Fault::Refusal && (SECOND..1_100 * MS).contains(at));
+        assert_eq!(next_round.count(), 3, "{first}");
+    }
+}
+
+#[test]
+fn a_brief_rival_takes_the_key_of_a_holder_too() {
+    let log = last_run(correct(), 1, &["busy renew#1"]);
+    assert!(log.lines().any(|(_, line)| line == "the lock is already taken"));
+}
+
+#[test]
+fn only_a_reply_within_the_timeout_shows_a_lease_that_counts_from_it() {
+    let hazard = Hazard::WorksAfterExpiry;
+    let faulty = mutated(Decision::LeaseFrom(Call::Acquire, Start::Reply));
+    let verdict =
+        |job, slow| replay(job, 1, hazard, &[slow, "partition renew#1"]).outcome(hazard).verdict;
+    assert_eq!(verdict(faulty, "slow_reply acquire#1"), Verdict::Clean);
+    assert_eq!(verdict(faulty, "just_in_time acquire#1"), Verdict::Found);
+    assert_eq!(verdict(impatient(), "just_in_time acquire#1"), Verdict::Clean);
+}
+
+#[test]
+fn a_slow_release_tells_the_right_order_from_the_wrong_one() {
+    let verdict = |reaction| {
+        let job = mutated(Decision::After(Call::Renew, Answer::Error, reaction));
+        replay(job, 1, Hazard::TwoHolders, &["refusal renew#1", "reply_delay release#1"])
+            .outcome(Hazard::TwoHolders)
+            .verdict
+    };
+    assert_eq!(
+        [Reaction::Releases, Reaction::Deletes, Reaction::Stops].map(verdict),
+        [Verdict::Found, Verdict::Found, Verdict::Clean]
+    );
+}
+
+#[test]
+fn a_long_hold_outlasts_a_join_with_a_timeout_but_must_meet_the_end_of_the_job() {
+    let hazard = Hazard::RenewalAfterOwnRelease;
+    let verdict = |job, step| replay(job, 1, hazard, &[step]).outcome(hazard).verdict;
+    let faulty =
+        Job { caller: Caller { join_timeout: Some(1_500 * MS), ..Caller::default() }, ..correct() };
+    assert_eq!(verdict(faulty, "hold renew#8"), Verdict::Clean);
+    assert_eq!(verdict(faulty, "long_hold renew#8"), Verdict::Found);
+    assert_eq!(verdict(correct(), "long_hold renew#8"), Verdict::Clean);
+    assert_eq!(verdict(impatient(), "long_hold renew#1"), Verdict::Inconclusive);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_correct_redlock_is_played_in_each_cell_that_differs_from_no_fault() {
+    let program = Program::of_job(Job { timeout: 300 * MS, ..correct() }, 3, Load::default());
+    let table = crate::test(&program, &program.options).unwrap().table;
+    assert_eq!(table.len(), 3 * crate::Answer::ALL.len() * 3);
+    for (cell, result) in table {
+        let is_played = matches!(&result, CellResult::Played { hazards, .. } if hazards.is_empty());
+        assert_eq!(
+            is_played,
+            (cell.role, cell.answer) != (Role::Acquire, crate::Answer::KeyMissing),
+            "{cell:?} {result:?}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_learned_field_names_the_plan_that_shows_its_harm() {
+    let job = mutated(Decision::After(Call::Renew, Answer::Error, Reaction::Releases));
+    let text = learned(job, 1, leasehold_model::description::Library::Custom).unwrap().text;
+    assert!(
+        text.contains("--replay two_holders.toml` shows the harm\nrenewal_releases = \"on_error\""),
+        "{text}"
+    );
+    assert!(text.contains("\nwork_ends = \"at_expiry\""), "{text}");
+}
+
+#[test]
+fn a_majority_whose_grants_come_too_far_apart_is_late_and_no_error() {
+    let hazard = Hazard::StartsAfterExpiry;
+    let job = Job {
+        ttl: SECOND,
+        timeout: 30 * SECOND,
+        ..mutated(Decision::LeaseFrom(Call::Acquire, Start::Reply))
+    };
+    assert_eq!(
+        replay(job, 3, hazard, &["overdue acquire#1 n0", "refusal acquire#1 n1"])
+            .outcome(hazard)
+            .verdict,
+        Verdict::Found
+    );
+}
