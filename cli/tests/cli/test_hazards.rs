@@ -194,7 +194,10 @@ fn a_reused_token_and_a_unanimous_vote_are_found_and_can_be_allowed_nightly() {
 #[ignore = "slow"]
 fn a_client_that_is_content_with_a_minority_is_found_nightly() {
     let tested = Tested::new(&["--nodes", "3"], "one_suffices");
-    tested.assert("found", "works_after_denial fails_open works_after_refused_renewal");
+    tested.assert(
+        "found",
+        "works_after_denial fails_open works_after_refused_renewal works_after_expiry",
+    );
     assert_eq!(tested.hazard("fails_open")["plan"], serde_json::json!(["down acquire#1 n0 n1"]));
 }
 

@@ -10,6 +10,7 @@ mod exclusion;
 mod explore;
 mod first_run;
 mod follow_ups;
+mod incidental;
 mod next_run;
 mod optional;
 pub(crate) mod parallel;

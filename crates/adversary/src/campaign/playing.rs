@@ -1,9 +1,5 @@
 //! Plays the scenarios of a test, each until enough of its runs have hit, and turns their runs into outcomes.
 
-use std::collections::BTreeMap;
-
-use leasehold_history::Severity;
-
 use super::cells::report_cells;
 use super::follow_ups::follow_ups;
 use super::parallel::{both, in_parallel};
@@ -18,7 +14,7 @@ use crate::oracles::void::Void;
 use crate::profile::Apart;
 use crate::profile::play::Play;
 use crate::results::{CellResult, Outcome, Results, Scope, Verdict};
-use crate::{Answer, Experiment, Fault, Finding, Hazard, Profile, Role, Share};
+use crate::{Answer, Experiment, Fault, Hazard, Profile, Role, Share};
 
 /// If jobs vary in length, a defect may show only in some undisturbed runs. This many further ones are played then.
 const MORE_UNDISTURBED: usize = 4;
@@ -94,13 +90,24 @@ impl<P: Player> Campaign<'_, P> {
             let tallies =
                 in_parallel(&further, further.len(), |it| self.play_scenario(profile, it));
             self.runner.player.show(Progress::Done);
-            [(scenario.clone(), tally)].into_iter().chain(further.into_iter().zip(tallies))
+            Vec::from_iter(
+                [(scenario.clone(), tally)].into_iter().chain(further.into_iter().zip(tallies)),
+            )
         };
         let threads = if self.runner.is_serial() { 1 } else { self.options.jobs };
-        let ((), played) = both(
+        let ((), mut played) = both(
             || self.add_undisturbed_runs(profile, undisturbed),
             || in_parallel(scenarios, threads, play),
         );
+        // Our own runs are the likeliest cause of stalls. So the cells that those have spoilt get another chance once the
+        // rest is over, unless they are so many that the machine would be as busy again.
+        let spoilt = Vec::from_iter(played.iter_mut().filter(|it| is_spoilt_cell(it)));
+        if (1..threads).contains(&spoilt.len()) {
+            self.runner
+                .player
+                .show(Progress::Phase("scenarios in which the machine stalled", spoilt.len()));
+            in_parallel(spoilt, threads, |cell| *cell = play(&cell[0].0));
+        }
         played.into_iter().flatten().collect()
     }
 
@@ -182,68 +189,6 @@ impl<P: Player> Campaign<'_, P> {
         tally
     }
 
-    /// Confirms the findings that scenarios have shown once without aiming at them, as all findings of optional ones
-    /// are. That costs runs, so it is skipped for a hazard that is already found after an event that is at least as
-    /// likely. For example, two holders after a SIGTERM are still confirmed if the known ones need a long pause.
-    ///
-    /// One mistake shows in many cells. So a cell's finding is confirmed only if its hazard is not found at all, and at
-    /// first only in the cell with the likeliest and shortest plan.
-    fn confirm_incidental_findings(
-        &self,
-        profile: &Profile,
-        undisturbed: &Tally,
-        scenarios: &[Scenario],
-        tallies: &mut [Tally],
-    ) {
-        let mut best_cells = BTreeMap::new();
-        for (index, tally) in
-            tallies.iter().enumerate().filter(|(index, _)| scenarios[*index].cell.is_some())
-        {
-            for (hazard, (Finding { plan, is_allowed, severity, .. }, _)) in &tally.seen {
-                let rank =
-                    (*severity != Severity::Error, plan.trigger().0, plan.steps.len(), index);
-                best_cells
-                    .entry((*hazard, *is_allowed))
-                    .and_modify(|best| *best = rank.min(*best))
-                    .or_insert(rank);
-            }
-        }
-        for is_first_round in [true, false] {
-            let seen = tallies.iter().chain([undisturbed]).flat_map(|tally| &tally.seen);
-            let found = seen.filter(|(_, (_, count))| *count > 1);
-            let found = Vec::from_iter(found.map(|(hazard, (it, _))| {
-                ((*hazard, it.is_allowed, it.severity), it.plan.trigger().0)
-            }));
-            in_parallel(
-                scenarios.iter().zip(&mut *tallies).enumerate(),
-                self.options.jobs,
-                |(index, (scenario, tally))| {
-                    let is_due = |hazard: Hazard, finding: &Finding| {
-                        let mut alike = found.iter().filter(|(kind, _)| {
-                            *kind == (hazard, finding.is_allowed, finding.severity)
-                        });
-                        let is_found = alike.any(|(_, after)| {
-                            scenario.cell.is_some() || *after <= finding.plan.trigger().0
-                        });
-                        let comes_first = scenario.cell.is_none()
-                            || best_cells
-                                .get(&(hazard, finding.is_allowed))
-                                .is_some_and(|best| best.3 == index);
-                        !scenario.aims_at(hazard) && !is_found && comes_first == is_first_round
-                    };
-                    let due = Vec::from_iter(
-                        tally
-                            .seen
-                            .iter()
-                            .filter(|(it, (finding, _))| is_due(**it, finding))
-                            .map(|(it, _)| *it),
-                    );
-                    self.confirm(profile, tally, ROUNDS, |hazard| due.contains(&hazard));
-                },
-            );
-        }
-    }
-
     /// Adds the outcomes of all scenarios to the results. Of two equal outcomes the first is kept, so those of the
     /// scenarios that aim at a hazard come first: their plans explain it best. If copies have overlapped, but only as
     /// `works_after_pause` or the like, a clean `two_holders` says so.
@@ -322,6 +267,13 @@ impl<P: Player> Campaign<'_, P> {
     }
 }
 
+/// Whether a cell and its follow-ups have shown nothing, and the machine has spoilt all runs of one of them.
+fn is_spoilt_cell(played: &[(Scenario, Tally)]) -> bool {
+    let has_shown_nothing =
+        played.iter().all(|(scenario, tally)| scenario.cell.is_some() && tally.seen.is_empty());
+    has_shown_nothing && played.iter().any(|(_, tally)| tally.is_spoilt())
+}
+
 /// Whether a scenario needs no further round. That is so once enough runs have hit. A run whose work has stopped with
 /// the lock's connection counts towards those, since another would only do the same. Some scenarios end sooner:
 ///
@@ -343,12 +295,11 @@ fn is_finished(scenario: &Scenario, tally: &Tally, round: usize, missed_plans: u
 }
 
 /// The hazard that an optional scenario may have missed, if the machine has spoilt all its runs. Such a scenario has no
-/// aims, so without this a faulty job could pass just because the machine was busy. Lockstep looks for `two_holders`.
-/// The others look for work without a lease, which is `works_after_pause` after a pause, and `works_after_expiry`
-/// otherwise.
+/// aims, so without this a faulty job could pass just because the machine was busy. Most plans look for work without a
+/// lease, which is `works_after_expiry` unless their faults give it another name.
 fn hazard_hidden_by_stalls(scenario: &Scenario, tally: &Tally) -> Option<Hazard> {
     let hazard = match &scenario.plans[0] {
-        plan if plan.schedule.is_some() => Hazard::TwoHolders,
+        plan if plan.schedule.is_some() || plan.delays_release() => Hazard::TwoHolders,
         plan if plan.has(Fault::LongHold) => Hazard::RenewalAfterOwnRelease,
         plan if plan.has(Fault::Pause) => Hazard::WorksAfterPause,
         _ => Hazard::WorksAfterExpiry,

@@ -36,6 +36,13 @@ impl Row {
 
     /// The alternative plans that bring the job to the row's request, and go on with these steps.
     pub(super) fn plans(&self, steps: &[Step]) -> Vec<Vec<Step>> {
+        if self.role == Role::Check {
+            // A request whose effect is not understood looks like a read in the profile, but has another role in a run.
+            return vec![
+                steps.to_vec(),
+                steps.iter().map(|step| Step { role: Role::Other, ..*step }).collect(),
+            ];
+        }
         let stall =
             |number: &u32| Step { number: Some(*number), ..Step::first(Fault::Stall, Role::Work) };
         let stalled = self.stalls.iter().map(|number| [&[stall(number)], steps].concat());

@@ -116,19 +116,19 @@ impl Player for FirstRuns<'_> {
     type Error = String;
 
     fn play(&self, order: &Order, _: &mut dyn FnMut()) -> Result<Log, String> {
-        // A pause is played both with a rival and, to see the recovery, without one.
+        // Some plans are played both with a rival and, to see the recovery, without one.
         let lacks_rival = |wanted: &[Hazard]| wanted.contains(&Hazard::NeverRecovers);
-        let ordered = order
-            .play
-            .as_ref()
-            .map(|it| (it.lock, &it.plan, lacks_rival(&it.wanted), it.longest_reply));
-        let is_ordered = |run: &&StoredRun| {
+        let ordered = order.play.as_ref().map(|it| (it.lock, &it.plan, it.longest_reply));
+        let runs = self.0.iter().filter(|run| {
+            run.play.as_ref().map(|it| (it.lock, &it.plan, it.longest_reply)) == ordered
+        });
+        let has_other_rival = |run: &&StoredRun| {
             run.play
                 .as_ref()
-                .map(|it| (it.lock, &it.plan, lacks_rival(&it.wanted), it.longest_reply))
-                == ordered
+                .zip(order.play.as_ref())
+                .is_some_and(|(one, other)| lacks_rival(&one.wanted) != lacks_rival(&other.wanted))
         };
-        Ok(self.0.iter().find(is_ordered).map(|run| run.log.clone()).unwrap_or_default())
+        Ok(runs.min_by_key(has_other_rival).map(|run| run.log.clone()).unwrap_or_default())
     }
 
     fn show(&self, _: Progress<'_>) {}

@@ -62,7 +62,10 @@ fn shows_jobs(profile: &Profile, lock: &Lock) -> bool {
 pub(super) fn hazard_of_one_node(run: &Run<'_>, step: Step) -> Option<Hazard> {
     let is_only_fault = run.play.plan.steps.iter().all(|other| other.nodes == step.nodes);
     let leaves_majority = step.is_at_one_node() && is_only_fault && run.lock.nodes.len() > 2;
-    match (step.fault, leaves_majority && !matches!(step.role, Role::Check | Role::Release)) {
+    match (
+        step.fault,
+        leaves_majority && !matches!(step.role, Role::Check | Role::Other | Role::Release),
+    ) {
         (Fault::Down, true) => Some(Hazard::NeedsAllNodes),
         (Fault::Partition, true) => Some(Hazard::WaitsForAllNodes),
         _ => None,

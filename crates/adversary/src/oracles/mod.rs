@@ -1,7 +1,8 @@
 //! One file for each property. An oracle reads a run, and says that its property is violated, unknown or held.
 //!
 //! To add one, copy `failed_release.rs`, list it below, name its [`Hazard`], and let a cell of `campaign/table.rs` aim at
-//! that. `judgement` asks all oracles, `void` says whether a run counts, and `requirements` has what oracles need of a program.
+//! that. `judgement` asks all oracles, `void` says whether a run counts, and `requirements` has what oracles need
+//! of a program.
 
 pub(crate) mod hang_up;
 mod held_renewal;

@@ -183,8 +183,18 @@ fn hazard_of(run: &Run<'_>, work: &Unprotected, last_fault: Option<Step>) -> Opt
         _ if step.fault == Fault::Pause => Some(Hazard::WorksAfterPause),
         Lapse::GoesOn if has_released_early(run, work, step) => Some(Hazard::TwoHolders),
         Lapse::GoesOn => hazard_of_late_work(run, &work.key, step),
+        Lapse::Starts if is_step_in_flight(run, step) => None,
         Lapse::Starts => Some(hazard_of_start(run, work, step.fault)),
     }
+}
+
+/// Whether a job that asks its server before each step has only done the one that a late reply has allowed. That step is
+/// in flight like any other, even if it is the job's first.
+fn is_step_in_flight(run: &Run<'_>, step: Step) -> bool {
+    let is_late_permission = step.fault == Fault::ReplyDelay
+        && matches!(step.role, Role::Renew | Role::Check | Role::Other);
+    let late_steps = run.first().steps.iter().filter(|it| it.lease.is_none());
+    is_late_permission && late_steps.count() < run.profile.work.steps_to_notice()
 }
 
 /// Whether a majority has granted the disturbed try before the work began. The program has then taken no error for a
@@ -344,6 +354,14 @@ mod tests {
             Case::new(hazard).held(&format!("{attempt}, 2300 exit 1"));
             Case::silent(hazard).unknown(&attempt, "no work was seen");
         }
+    }
+
+    #[test]
+    fn a_first_step_after_the_late_reply_to_a_renewal_is_in_flight() {
+        let late = "0 acquire, 10 reply_delay renew#1, 10 renew";
+        Case::new(Hazard::StartsAfterExpiry).held(&format!("{late}, 2300 work"));
+        Case::new(Hazard::StartsAfterExpiry)
+            .violated(&format!("{late}, 2300..2900 work"), "the work began");
     }
 
     #[test]
