@@ -130,8 +130,12 @@ impl Faults {
         let lease = run.copies[0].ledger.leases_of(self.play.lock).next();
         let time_to_settle = lock.longest(|lease| lease.first_step) + SETTLING;
         let has_settled = lease.is_some_and(|lease| run.now() > lease.from + time_to_settle);
+        let next = copy.cursor.upcoming(&self.play).map(|(_, step)| step.role);
+        // A read that has not come in the time of an undisturbed run belongs to the release.
+        let has_had_usual_time =
+            lease.is_some_and(|it| run.now() > it.from + lock.longest(|usual| usual.length));
         let is_release_next =
-            copy.cursor.upcoming(&self.play).is_some_and(|(_, step)| step.role == Role::Release);
+            next == Some(Role::Release) || next == Some(Role::Check) && has_had_usual_time;
         // After an earlier fault, the service may release by itself when its lease is lost.
         let has_reacted =
             copy.cursor.latest.is_none_or(|(_, at)| run.now() > at + ttl_to_wait_for(&self.play));
