@@ -110,7 +110,7 @@ const DEAF: &str = "works_after_refused_renewal works_after_expiry works_after_p
 
 #[test]
 #[ignore = "slow"]
-fn a_correct_lock_is_clean_although_another_thread_prints_all_the_time() {
+fn a_correct_lock_is_clean_although_another_thread_prints_all_the_time_nightly() {
     let tested = Tested::new(&["--nodes", "3", "--require", "all"], "heartbeat ttl=3000 steps=42");
     tested.assert("found", "");
     tested.assert("not_applicable", "needs_script_cache ran_twice verify_failed");

@@ -108,7 +108,7 @@ fn a_correct_job_gets_the_safe_values_but_its_join_and_timeouts_are_only_assumed
 
 #[test]
 #[ignore = "slow"]
-fn each_mistake_in_a_command_shows_in_its_field() {
+fn each_mistake_in_a_command_shows_in_its_field_nightly() {
     for (mistake, fields) in [
         (Mistake::PlainDel, "release=del"),
         (Mistake::GetThenDel, "release=get_then_del"),
@@ -221,7 +221,7 @@ fn short_timeouts_are_measured() {
 
 #[test]
 #[ignore = "slow"]
-fn a_redlock_shows_whose_replies_it_awaits() {
+fn a_redlock_shows_whose_replies_it_awaits_nightly() {
     assert_fields(
         correct(),
         4,

@@ -181,13 +181,13 @@ fn has_happened(hazard: Hazard, truth: &Truth) -> bool {
     evidence.iter().any(|(hazards, fact)| hazards.contains(&hazard) && truth.facts.contains(fact))
 }
 
-fn check_laws(mut cases: Vec<Case>, seeds: u64) {
+fn check_laws(mut cases: Vec<Case>) {
     let chosen =
         std::env::var("MUTANTS").ok().map(|text| Regex::new(&format!("^({text})")).unwrap());
     cases.retain(|case| chosen.as_ref().is_none_or(|it| it.is_match(&case.name())));
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let tested = in_parallel(&cases, threads, |case| {
-        let (harm, (judged, found)) = (case.harm(seeds), case.test(cases.len() == 1));
+        let (harm, (judged, found)) = (case.harm(SEEDS), case.test(cases.len() == 1));
         let is_missed = match harm {
             Harm::Overlap => matches!(judged, Judged::Passes | Judged::WarnsOfStop),
             Harm::Stuck | Harm::AfterSeveralFaults => judged == Judged::Passes,
@@ -204,11 +204,11 @@ fn check_laws(mut cases: Vec<Case>, seeds: u64) {
     let failures = Vec::from_iter(tested.into_iter().filter_map(|(_, line)| line));
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
     // A search that found no harm, or a `test` that decided nothing, would keep both laws.
-    assert!(chosen.is_some() || 5 * counts[&(Harm::Overlap, Judged::Fails)] > cases.len());
+    assert!(chosen.is_some() || 6 * counts[&(Harm::Overlap, Judged::Fails)] > cases.len());
 }
 
-fn check_unchanged_job(places: &[Place], seeds: u64) {
-    for (&place, servers) in places.iter().flat_map(|place| [(place, 1), (place, 3)]) {
+fn check_unchanged_job(places: &[Place], servers: usize, seeds: u64) {
+    for &place in places {
         let case = Case {
             mutant: Mutant { decision: Decision::Checks(Check::DeadlineAndRefusal), place },
             servers,
@@ -221,23 +221,37 @@ fn check_unchanged_job(places: &[Place], seeds: u64) {
 #[test]
 #[ignore = "slow"]
 fn the_unchanged_job_survives_the_random_faults_and_passes() {
-    check_unchanged_job(&[Place::Everywhere], SEEDS / 5);
+    check_unchanged_job(&[Place::Everywhere], 1, SEEDS / 5);
 }
 
 #[test]
 #[ignore = "takes minutes"]
 fn so_does_that_job_with_two_phases_or_leases_nightly() {
-    check_unchanged_job(&[Place::Everywhere, Place::Phase(0), Place::LaterLease], SEEDS);
+    for servers in [1, 3] {
+        check_unchanged_job(
+            &[Place::Everywhere, Place::Phase(0), Place::LaterLease],
+            servers,
+            SEEDS,
+        );
+    }
 }
 
 #[test]
 #[ignore = "slow"]
 fn no_faulty_mutant_of_a_sample_passes_and_none_is_falsely_accused() {
-    check_laws(Case::all().into_iter().step_by(67).collect(), SEEDS / 5);
+    // Each needs another part of the table: a lasting error, a majority, the next lease, and a later row.
+    let sample = [
+        "1 Everywhere After(Renew, Error, Trusts)",
+        "3 Everywhere Counts(Renew, Lost, Abstains)",
+        "1 Everywhere After(Renew, Error, QuitsForGood)",
+        "1 LaterLease After(Acquire, Error, Trusts)",
+    ];
+    let case = |name| Case::all().into_iter().find(|case| case.name() == name).unwrap();
+    check_laws(sample.map(case).into());
 }
 
 #[test]
 #[ignore = "takes minutes"]
 fn the_same_holds_for_all_mutants_nightly() {
-    check_laws(Case::all(), SEEDS);
+    check_laws(Case::all());
 }

@@ -112,7 +112,7 @@ fn remedies(mistakes: &[Mistake], servers: usize) -> Vec<Left> {
 
 #[test]
 #[ignore = "slow"]
-fn retries_stay_beside_an_acquisition_in_two_commands() {
+fn retries_stay_beside_an_acquisition_in_two_commands_nightly() {
     assert_eq!(remedies(&[Mistake::SeparateTtl, Mistake::ReusesToken], 1), [Left::Shown; 2]);
 }
 

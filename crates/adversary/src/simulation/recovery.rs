@@ -77,7 +77,7 @@ impl Program {
 
 #[test]
 #[ignore = "slow"]
-fn a_program_that_goes_on_or_exits_has_recovered() {
+fn a_program_that_goes_on_or_exits_has_recovered_nightly() {
     for kind in [job, service, leader] {
         for caller in
             [Caller::default(), after_attempt(Reaction::Exits), after_loss(Reaction::Exits)]
@@ -125,7 +125,7 @@ fn renewals_that_only_ask_who_leads_are_no_error() {
 
 #[test]
 #[ignore = "slow"]
-fn a_long_backoff_needs_more_patience() {
+fn a_long_backoff_needs_more_patience_nightly() {
     let slow = || program(service(after_attempt(Reaction::BacksOff(20 * SECOND))));
     slow().recovery_is(Verdict::Found, "after the fault");
     slow().with(|it| it.options.patience = 20 * SECOND).recovery_is(Verdict::Clean, "");

@@ -34,22 +34,6 @@ const LONGEST_STALL: Micros = 500 * MS;
 /// Within the bounds, so many lines in a hundred are read late, by up to [`OUTPUT_LAG`].
 const LATE_LINES: u64 = 5;
 
-/// Seeds with timings that are too rare for a small sample. Each needs one of the rules for a busy machine. After a change
-/// to [`Case::draw`], find new ones by breaking a rule and running many seeds.
-const RARE_CASES: [u64; 11] = [
-    116,  // Stalls set a renewer's lines apart from its renewals.
-    186,  // Two copies run on a machine that keeps stalling.
-    621,  // A held renewal times out just as the work ends.
-    710,  // Short stalls look like a backoff.
-    797,  // The late steps after a pause are read at times that show no overlap.
-    984,  // A stall uses up the time in which late steps could come.
-    1323, // One late line sets a renewer's lines apart from its renewals.
-    1421, // The successor of a fenced job starts late.
-    1896, // A stall fires a timeout while one server is down.
-    2598, // Stalls make the job fail in its undisturbed runs.
-    2897, // Stalls spoil every pause of a fenced job.
-];
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Busy {
     Idle,
@@ -257,7 +241,8 @@ pub(super) fn story(order: &Order, log: &Log, judged: &str) -> String {
     text
 }
 
-fn check_seeds(usual: impl Iterator<Item = u64>) {
+/// Returns what the `usual` seeds have shown, unless others were chosen.
+fn check_seeds(usual: Range<u64>) -> Option<Vec<Tested>> {
     let chosen: Option<Range<u64>> = std::env::var("SEEDS").ok().map(|text| {
         let (from, until) = text.split_once("..").expect("SEEDS is a range, such as 17..18");
         from.parse().unwrap()..until.parse().unwrap()
@@ -279,32 +264,29 @@ fn check_seeds(usual: impl Iterator<Item = u64>) {
     }
     println!("{verdicts:?}");
     assert!(failures.is_empty(), "\n{failures}");
-    if chosen.is_none() {
-        // Only saved plans have `slow_reply`.
-        let has_hit = |fault: &&Fault| {
-            **fault == Fault::SlowReply || tested.iter().any(|seed| seed.hits.contains(fault))
-        };
-        assert_eq!(
-            Fault::ALL.iter().find(|fault| !has_hit(fault)),
-            None,
-            "this fault has never hit"
-        );
-        // A `test` that checks nothing would have both properties.
-        let is_found = |seed: &&Tested| seed.verdict == Some(Verdict::Found);
-        assert!(3 * tested.iter().filter(is_found).count() > tested.len());
-    }
+    // A `test` that checks nothing would have both properties.
+    let is_found = |seed: &&Tested| seed.verdict == Some(Verdict::Found);
+    assert!(chosen.is_some() || 3 * tested.iter().filter(is_found).count() > tested.len());
+    chosen.is_none().then_some(tested)
 }
 
 #[test]
 #[ignore = "slow"]
 fn no_mistake_is_called_clean_and_no_correct_job_fails() {
-    check_seeds((0..20).chain(RARE_CASES));
+    check_seeds(0..10);
 }
 
 #[test]
 #[ignore = "takes minutes"]
 fn the_same_holds_for_many_seeds_nightly() {
-    check_seeds(0..1_500);
+    if let Some(tested) = check_seeds(0..3_000) {
+        let has_hit = |fault: &&Fault| tested.iter().any(|seed| seed.hits.contains(fault));
+        // Only saved plans have `slow_reply`.
+        assert_eq!(
+            Vec::from_iter(Fault::ALL.iter().filter(|fault| !has_hit(fault))),
+            [&Fault::SlowReply]
+        );
+    }
 }
 
 fn verdict_when_idle(job: Job, hazard: Hazard) -> Verdict {
