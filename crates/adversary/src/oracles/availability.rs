@@ -60,16 +60,15 @@ fn shows_jobs(profile: &Profile, lock: &Lock) -> bool {
 /// fails if the server is down needs all servers. One that fails if the server is silent waits for all of them. After a
 /// further fault, a lock may rightly fail, and at a read or a release its job may be done.
 pub(super) fn hazard_of_one_node(run: &Run<'_>, step: Step) -> Option<Hazard> {
+    let hazard = match (step.fault, step.is_at_one_node()) {
+        (Fault::Down, true) => Hazard::NeedsAllNodes,
+        (Fault::Partition, true) => Hazard::WaitsForAllNodes,
+        _ => return None,
+    };
     let is_only_fault = run.play.plan.steps.iter().all(|other| other.nodes == step.nodes);
-    let leaves_majority = step.is_at_one_node() && is_only_fault && run.lock.nodes.len() > 2;
-    match (
-        step.fault,
-        leaves_majority && !matches!(step.role, Role::Check | Role::Other | Role::Release),
-    ) {
-        (Fault::Down, true) => Some(Hazard::NeedsAllNodes),
-        (Fault::Partition, true) => Some(Hazard::WaitsForAllNodes),
-        _ => None,
-    }
+    let leaves_majority = is_only_fault && run.lock.nodes.len() > 2;
+    let may_be_done = matches!(step.role, Role::Check | Role::Other | Role::Release);
+    (leaves_majority && !may_be_done || run.play.asks_for(hazard)).then_some(hazard)
 }
 
 /// Reports a lock that has failed after a fault at one server: a lease has expired, or the run has had all its time and

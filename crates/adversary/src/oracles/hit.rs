@@ -137,12 +137,24 @@ fn has_fault_hit(run: &Run<'_>, copy: &Activity<'_>, index: usize) -> bool {
 /// If it sends no clean-up after a failed try, for example, then it has none that could be late.
 fn may_never_come(steps: &[Step]) -> bool {
     let [.., earlier, step] = steps else { return false };
-    let is_follow_up = matches!(
-        (step.fault, step.role),
-        (_, Role::Cleanup | Role::Other)
-            | (Fault::Late | Fault::ReplyDelay, Role::Release)
-            | (Fault::JustInTime, _)
-    );
-    let repeats = step.number.is_none() && step.fault == earlier.fault;
-    is_follow_up || repeats || earlier.fault == Fault::JustInTime
+    let is_follow_up = match (step.fault, step.role) {
+        (Fault::Late | Fault::ReplyDelay, Role::Cleanup | Role::Release)
+        | (Fault::Steal, Role::Cleanup | Role::Other) => true,
+        // The retry of the call that has failed.
+        (Fault::JustInTime, role) => role == earlier.role,
+        // A client may stop after a slow reply, since little of its lease is left.
+        (Fault::Partition, Role::Renew) => earlier.fault == Fault::JustInTime,
+        _ => false,
+    };
+    let repeats = step.number.is_none() && (step.fault, step.role) == (earlier.fault, earlier.role);
+    is_follow_up || repeats
+}
+
+/// What a replay that has hit must add to "clean", if one of its faults has met no request.
+pub(super) fn unplayed_fault(run: &Run<'_>) -> Option<String> {
+    let steps = &run.play.plan.steps;
+    let is_unplayed =
+        |index: &usize| run.log.fired(*index).is_none() && may_never_come(&steps[..=*index]);
+    let index = (0..steps.len()).find(is_unplayed).filter(|_| !run.play.is_cell)?;
+    Some(format!("the program sent no request for `{}`", steps[index]))
 }

@@ -3,7 +3,7 @@
 use leasehold_history::Severity;
 
 use super::hang_up::{HangUp, hang_up, timed_out_early};
-use super::hit::escaped_pause;
+use super::hit::{escaped_pause, unplayed_fault};
 use super::slow_reply::shorter_delay;
 use super::void::{Void, why_void};
 use super::{Basis, ORACLES, Violation, oracle_of, stalls};
@@ -240,8 +240,8 @@ fn lock_of(run: &Run<'_>, violation: &Violation) -> usize {
 /// test runner may have hidden a complaint, or else that it is clean with a remark.
 fn caveat(hazard: Hazard, run: &Run<'_>) -> Option<Outcome> {
     let oracle = oracle_of(hazard)?;
-    let remark = || Some(Outcome::new(Verdict::Clean, oracle.remark(hazard, run)?, ""));
-    oracle.unknown(hazard, run).or_else(remark)
+    let remark = || oracle.remark(hazard, run).or_else(|| unplayed_fault(run));
+    oracle.unknown(hazard, run).or_else(|| Some(Outcome::new(Verdict::Clean, remark()?, "")))
 }
 
 /// Whether the program has taken a lock that we had given to an imitated rival: an attempt has overwritten the rival's

@@ -6,6 +6,7 @@ use crate::analysis::Run;
 use crate::analysis::ledger::Lease;
 use crate::guesses::thresholds::{PACES_AT_WORK, RENEWAL_ROUND, SLOW_START, TIGHT_RENEWAL};
 use crate::log::Micros;
+use crate::profile::Lock;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Health {
@@ -41,29 +42,35 @@ pub(super) fn leases_since(run: &Run<'_>, since: Micros) -> Vec<Health> {
     of_lock.filter_map(health).collect()
 }
 
-fn health(
-    Run { lock, log, profile, .. }: &Run<'_>,
-    lease: &Lease,
-    last_step: Option<Micros>,
-    since: Micros,
-) -> Health {
+/// Whether each undisturbed lease has shown work, and that of a leader until its end.
+fn always_works(Run { lock, profile, .. }: &Run<'_>) -> bool {
+    let mut whole_leases = lock.leases().filter(|usual| lock.is_kept() || !usual.is_cut_off);
+    profile.shows_work_of(lock)
+        && whole_leases.all(|usual| {
+            let works_until_end =
+                usual.length - usual.last_step < PACES_AT_WORK * profile.work.pace;
+            usual.steps > 0 && (!lock.is_kept() || works_until_end)
+        })
+}
+
+/// How long after a grant or renewal the next renewal is overdue. `None` if the lock is not renewed.
+fn longest_silence(lock: &Lock) -> Option<Micros> {
+    let (interval, ttl) = lock.interval.zip(lock.ttl)?;
+    let usual = TIGHT_RENEWAL.of(interval.max(lock.longest(|usual| usual.quiet)));
+    Some(usual.max((SLOW_START * interval).min(ttl / 2)))
+}
+
+fn health(run: &Run<'_>, lease: &Lease, last_step: Option<Micros>, since: Micros) -> Health {
+    let Run { lock, log, .. } = run;
     let (from, until) = (lease.from.max(since), lease.until.min(log.until));
     let has_ended =
         lease.until < log.until || lease.let_go.is_some() || log.end.has_command_ended();
-    let mut whole_leases = lock.leases().filter(|usual| lock.is_kept() || !usual.is_cut_off);
-    let always_works = profile.shows_work_of(lock)
-        && whole_leases.all(|usual| {
-            usual.steps > 0
-                && (!lock.is_kept()
-                    || usual.length - usual.last_step < PACES_AT_WORK * profile.work.pace)
-        });
+    let always_works = always_works(run);
     let lacks_work = always_works && last_step.is_none_or(|at| at <= since);
-    let is_overdue = lock.interval.zip(lock.ttl).is_some_and(|(interval, ttl)| {
-        let usual = TIGHT_RENEWAL.of(interval.max(lock.longest(|usual| usual.quiet)));
-        let used_until =
-            if always_works { last_step.unwrap_or(from) } else { lease.let_go.unwrap_or(until) };
-        used_until.min(until) - lease.last_grant() > usual.max((SLOW_START * interval).min(ttl / 2))
-    });
+    let used_until =
+        if always_works { last_step.unwrap_or(from) } else { lease.let_go.unwrap_or(until) };
+    let is_overdue =
+        longest_silence(lock).is_some_and(|it| used_until.min(until) - lease.last_grant() > it);
     let whole_term = lock.ttl.unwrap_or(0).min(lock.longest(|usual| usual.length));
     // Without renewals, nothing more is to be seen once the work has begun.
     let is_whole = match (lock.interval, lock.is_kept()) {

@@ -8,7 +8,8 @@ use crate::log::{Event, Events, Micros};
 use crate::{Fault, Role};
 
 /// The delay for another run, if the program has not accepted the slow reply of this one. That is a little less than
-/// its timeout. If no timeout shows, the delay is halved, for as long as work that is so late could be seen.
+/// its timeout. If no timeout shows, the delay is halved, for as long as work that is so late could be seen. A
+/// program that rejects even the shortest of these replies cannot be misled by one, so that run counts.
 pub(crate) fn shorter_delay(run: &Run<'_>) -> Option<Micros> {
     let slow = slow_requests(run).next()?;
     let replied = slow.request.replied.unwrap_or(run.log.until);
@@ -21,7 +22,8 @@ pub(crate) fn shorter_delay(run: &Run<'_>) -> Option<Micros> {
     }
     let sign = sign_of_timeout(run, slow, replied).map(before);
     let is_accepted = has_relied_on(run, slow, replied).unwrap_or(sign.is_none());
-    Some(sign.unwrap_or(delay / 2)).filter(|shorter| !is_accepted && *shorter > GRACE)
+    // An early sign may be a mere "still waiting", with the timeout much later.
+    sign.into_iter().chain([delay / 2]).find(|shorter| !is_accepted && *shorter > GRACE)
 }
 
 /// Whether the run can end, because the program has hung up on the slow reply and another run follows.

@@ -20,7 +20,6 @@ use crate::analysis::unprotected::{Lapse, Unprotected};
 use crate::guesses::thresholds::{RENEWAL_ROUND, TIGHT_RENEWAL};
 use crate::log::quoting::shortened;
 use crate::log::{Effect, End, Events};
-use crate::profile::play::Play;
 use crate::profile::work::quoted_line;
 use crate::results::Outcome;
 use crate::{Fault, Hazard, Role, Step};
@@ -212,14 +211,12 @@ fn has_had_grant(run: &Run<'_>, work: &Unprotected) -> bool {
         .map(|it| it.request);
     let grants = of_try.filter(|it| it.effect() == Effect::Added && !it.is_abandoned);
     let has_majority = BTreeSet::from_iter(grants.map(|it| it.node)).len() >= run.lock.quorum();
-    let is_saved_as_error = !run.play.is_cell && run.play.wanted.contains(&Hazard::FailsOpen);
-    run.alone().is_some() && has_majority && !is_saved_as_error
+    run.alone().is_some() && has_majority && !run.play.asks_for(Hazard::FailsOpen)
 }
 
-/// Whether the work has gone on beside a release whose reply the fault of this `step` has delayed. The replay of a plan
-/// that was saved for `works_after_expiry` keeps that name.
+/// Whether the work has gone on beside a release whose reply the fault of this `step` has delayed.
 fn has_released_early(run: &Run<'_>, work: &Unprotected, step: Step) -> bool {
-    let Play { plan, wanted, .. } = run.play;
+    let plan = &run.play.plan;
     let lease = run
         .first()
         .ledger
@@ -229,7 +226,7 @@ fn has_released_early(run: &Run<'_>, work: &Unprotected, step: Step) -> bool {
     let is_delayed = plan.delays_release() && plan.steps.last() == Some(&step);
     is_delayed
         && lease.is_some_and(|lease| lease.is_released)
-        && !wanted.contains(&Hazard::WorksAfterExpiry)
+        && !run.play.asks_for(Hazard::WorksAfterExpiry)
 }
 
 /// Names a job that has begun without a lease after this fault. If a rival had the lock, the program has ignored a
@@ -253,7 +250,7 @@ fn hazard_of_start(run: &Run<'_>, work: &Unprotected, fault: Fault) -> Hazard {
 /// server, which should not have cost the lease.
 fn hazard_of_late_work(run: &Run<'_>, key: &str, step: Step) -> Option<Hazard> {
     // After a lost connection, Redisson waits for its timeout, so its renewer only seems dead. Only a replay asks for that name.
-    let is_asked = run.play.wanted.contains(&Hazard::RenewerDies);
+    let is_asked = run.play.asks_for(Hazard::RenewerDies);
     let has_lost_connection = matches!(step.fault, Fault::Reset | Fault::ReplyLoss);
     let has_met_error =
         step.fault == Fault::Refusal && step.number.is_some() || has_lost_connection && is_asked;

@@ -41,6 +41,12 @@ impl Play {
         self.wanted.iter().any(|hazard| hazard.is_users_check())
     }
 
+    /// Whether the run is to show this hazard again, as the replay of a saved plan is. What it finds then keeps that
+    /// name, even where a cell of the table would choose another.
+    pub(crate) fn asks_for(&self, hazard: Hazard) -> bool {
+        !self.is_cell && self.wanted.contains(&hazard)
+    }
+
     /// Whether the run is to show that the work goes on after its faults. No rival then takes an expired key.
     pub(crate) fn tests_recovery(&self) -> bool {
         let is_wanted = |hazard| self.wanted.contains(&hazard);

@@ -156,3 +156,25 @@ fn a_majority_whose_grants_come_too_far_apart_is_late_and_no_error() {
         Verdict::Found
     );
 }
+
+#[test]
+fn a_replay_passes_without_its_last_fault_only_if_that_follows_up_and_says_so() {
+    let hazard = Hazard::WorksAfterExpiry;
+    let outcome = |faults: [&str; 2]| replay(correct(), 1, hazard, &faults).outcome(hazard);
+    for last in
+        ["just_in_time arm#1", "refusal other#1", "partition cleanup#1", "scripts check#each"]
+    {
+        assert_eq!(outcome(["scripts acquire#1", last]).verdict, Verdict::Inconclusive, "{last}");
+    }
+    assert_eq!(outcome(["just_in_time acquire#1", "steal check#1"]).verdict, Verdict::Inconclusive);
+    let fixed = outcome(["scripts acquire#1", "steal other#1"]);
+    assert_eq!(fixed.verdict, Verdict::Clean);
+    assert_eq!(fixed.reason, "the program sent no request for `steal other#1`");
+}
+
+#[test]
+fn a_plan_that_was_saved_for_one_server_keeps_its_hazard_after_other_faults() {
+    let hazard = Hazard::NeedsAllNodes;
+    let faults = ["down acquire#1 n0", "down renew#1 n1"];
+    assert_eq!(replay(correct(), 3, hazard, &faults).outcome(hazard).verdict, Verdict::Found);
+}
