@@ -79,7 +79,7 @@ pub use log::quoting::{hide_secrets_with, shortened};
 pub use log::{Deployment, End, Log, Micros, SECOND, Verified, rounded};
 pub use measure::traffic::Traffic;
 pub use measure::{KeptRun, RunLogs, Truth, logs};
-pub use plan::harness::Harness;
+pub use plan::harness::{Harness, Layout, ProgramKind};
 pub use plan::hazard::Hazard;
 pub use plan::pose::Pose;
 pub use plan::table::{Answer, Cell, Share};

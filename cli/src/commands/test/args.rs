@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use leasehold_adversary::{
-    Allowance, Disturbance, Harness, Hazard, MAX_NODES, MAX_SCHEDULED_COPIES, Required,
-    check_work_regex,
+    Allowance, Disturbance, Harness, Hazard, Layout, MAX_NODES, MAX_SCHEDULED_COPIES, ProgramKind,
+    Required, check_work_regex,
 };
 
 use crate::duration::positive_duration;
@@ -156,14 +156,18 @@ impl Settings {
             (Disturbance::Crash, self.crash),
             (Disturbance::FailRequests, self.fail_requests),
         ];
+        let layout = if self.instances == Some(1) { Layout::Single } else { Layout::Shared };
         Harness {
+            kind: match (&self.worker, &self.serve) {
+                (Some(_), _) => ProgramKind::Worker(layout),
+                (None, Some(_)) => ProgramKind::Server(layout),
+                (None, None) => ProgramKind::Job,
+            },
             has_setup: self.setup.is_some(),
             has_verify: self.verify.is_some(),
             once: self.once.clone(),
             via: self.via.clone(),
             has_other: self.other.is_some(),
-            has_server: self.daemon_option().is_some(),
-            has_worker: self.worker.is_some(),
             has_fixed_port: self.port.unwrap_or(0) != 0,
             disturbances: flags
                 .into_iter()
@@ -171,8 +175,6 @@ impl Settings {
                 .map(|(it, _)| it)
                 .collect(),
             copies: self.copies.map(usize::from),
-            is_single_instance: self.instances == Some(1),
-            is_spread: false,
         }
     }
 

@@ -2,11 +2,11 @@
 
 mod address;
 mod args;
+mod copy;
 mod daemon;
 mod description;
 mod environment;
 mod hooks;
-mod instance;
 mod json;
 mod learn;
 mod live_output;

@@ -34,7 +34,8 @@ impl SavedPlan {
             );
             return Err(Failure::Input { path: self.path.clone(), reason });
         }
-        let is_spread = self.file.plan().schedule.is_some_and(|schedule| schedule.is_spread);
+        let has_own_instances =
+            self.file.plan().schedule.is_some_and(|schedule| schedule.has_own_instances);
         let reason = match settings.nodes {
             Some(other) if usize::from(other) != nodes => {
                 format!("--nodes {other} differs from the plan, which has {nodes}; leave it out")
@@ -46,7 +47,7 @@ impl SavedPlan {
                     "the plan has {copies} copies, unlike --copies; give that number, or leave it out"
                 )
             }
-            _ if is_spread && settings.instances == Some(1) => {
+            _ if has_own_instances && settings.instances == Some(1) => {
                 "the plan needs two instances, which --instances 1 rules out; delete the plan, or leave that out"
                     .to_owned()
             }

@@ -153,7 +153,7 @@ impl<'a> Workers<'a> {
                     drop(worker.child.stdin.take())
                 }
                 Err(RecvTimeoutError::Timeout) => {
-                    if order.play.is_none() && !order.harness.has_server && !was_stopped {
+                    if order.play.is_none() && !order.harness.has_instances() && !was_stopped {
                         self.progress.still_running(began.elapsed(), has_started);
                     }
                 }
@@ -189,7 +189,7 @@ impl Player for Workers<'_> {
         match last {
             _ if self.stop.load(Ordering::Relaxed) => interrupted(),
             Some(Message::Ended(log)) => {
-                if order.harness.has_server {
+                if order.harness.has_instances() {
                     *idle() = Some(worker);
                 }
                 if let Some(keeper) = self.keeper.filter(|_| order.harness.has_check()) {

@@ -14,10 +14,10 @@ use rustix::process::Signal;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_local;
 
+use super::copy::CopyProcess;
 use super::daemon::Kind;
 use super::environment::{Environment, shell};
 use super::hooks::{Commands, Hooks};
-use super::instance::Instance;
 use super::worker::{Message, send, system};
 use crate::exit::Failure;
 use crate::servers::command;
@@ -40,7 +40,7 @@ pub(super) struct Session {
     /// Changes when the user ends the test.
     interruption: watch::Receiver<()>,
     daemons: Daemons,
-    copies: Vec<Instance>,
+    copies: Vec<CopyProcess>,
     /// Those of `--setup` and `--verify`, and copies that run outside a run.
     hooks: Vec<Job>,
     /// Whether the last run has ended before its copies.
@@ -76,7 +76,7 @@ impl Session {
         order: &Order,
     ) -> Result<Log, Failure> {
         match self.try_to_play(runtime, order).await {
-            Err(Failure::Command(text)) if order.harness.is_spread => {
+            Err(Failure::Command(text)) if order.harness.has_own_instances() => {
                 self.stop_copies().await?;
                 self.daemons.stop(|daemon| daemon.instance > 0).await?;
                 // A job that is still open could go on in the next run.
@@ -168,7 +168,8 @@ impl Session {
 
     /// Returns whether `--verify` passes already, if the order asks for that.
     async fn prepare(&mut self, runtime: &Runtime, order: &Order) -> Result<Option<bool>, Failure> {
-        self.restore(runtime, if order.harness.is_spread { order.copies() } else { 1 }).await?;
+        self.restore(runtime, if order.harness.has_own_instances() { order.copies() } else { 1 })
+            .await?;
         if !order.verifies_first() {
             return Ok(None);
         }
@@ -202,8 +203,13 @@ impl Session {
         for (number, handle) in handles.into_iter().enumerate() {
             let other = self.commands.other.as_deref().filter(|_| number == 1);
             let command = other.map_or_else(|| self.command.clone(), shell);
-            let mut copy =
-                Instance::new(number, command, Rc::clone(&self.environment), order, crash.clone())?;
+            let mut copy = CopyProcess::new(
+                number,
+                command,
+                Rc::clone(&self.environment),
+                order,
+                crash.clone(),
+            )?;
             if !order.defers(number) {
                 copy.start(&handle)?;
             }
@@ -250,7 +256,7 @@ impl Session {
             }
         }
         let may_have_open_job = self.commands.worker.is_some() && !self.copies_succeed().await;
-        if is_complete || order.harness.has_server {
+        if is_complete || order.harness.has_instances() {
             self.stop_copies().await?;
         }
         if order.is_first && log.has_succeeded() && self.commands.worker.is_some() {
@@ -260,7 +266,7 @@ impl Session {
             let exits: Vec<String> = self
                 .copies
                 .iter()
-                .filter_map(Instance::exit_code)
+                .filter_map(CopyProcess::exit_code)
                 .map(|code| code.to_string())
                 .collect();
             let (hooks, jobs) = self.hooks(runtime);

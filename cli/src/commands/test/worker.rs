@@ -97,7 +97,7 @@ async fn play(args: &RunArgs, (servers, commands, mut order): Request) -> Result
         let mut runtime = Runtime::start(&servers, &order).await?;
         loop {
             let log = session.play(&mut runtime, &order).await?;
-            if !order.harness.has_server || log.end == End::Interrupted {
+            if !order.harness.has_instances() || log.end == End::Interrupted {
                 return Ok(log);
             }
             send(&Message::Ended(Box::new(log)));

@@ -183,7 +183,7 @@ impl<'a> Interleaving<'a> {
         let have_followers_finished_first = self.has_hold_ended(HoldEnd::Ended)
             && self.hold().zip(self.exit(self.leader)).is_some_and(|((_, end), (at, _))| at > end);
         have_followers_finished_first
-            || self.has_hold_ended(HoldEnd::Blocked) && self.run.profile.harness.is_spread
+            || self.has_hold_ended(HoldEnd::Blocked) && self.run.profile.harness.has_own_instances()
             || self.are_requests_interleaved()
             || self.run.log.requests().any(|(_, request)| request.is_denied())
     }

@@ -1,6 +1,7 @@
 //! Reads a log with the help of the profile. It finds the facts that several oracles need, and names no hazard.
 
 pub(crate) mod activity;
+pub(crate) mod branches;
 pub(crate) mod conflicts;
 pub(crate) mod contention;
 pub(crate) mod denied;
@@ -99,7 +100,7 @@ impl<'a> Run<'a> {
         self.others().iter().filter_map(first_step).min()
     }
 
-    /// The key of the first copy and the lease of the second, if each instance of the program seems to lock a key of
+    /// The key of the first copy and the lease of the second, if each copy of the program seems to lock a key of
     /// its own, as when the key contains a random ID. The two copies must have tried no key in common, and no two
     /// undisturbed runs may have used the same key.
     pub(crate) fn own_keys(&self) -> Option<(&Key, &Lease)> {

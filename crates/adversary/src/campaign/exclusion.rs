@@ -105,7 +105,7 @@ impl<P: Player> Campaign<'_, P> {
         if !profile.is_suite && logs.iter().any(|log| clears_lock(&with_roles(profile, log))) {
             return Some(Apart::Clears);
         }
-        if self.options.harness.has_server {
+        if self.options.harness.has_instances() {
             return Some(Apart::OneServer);
         }
         if !self.runner.has_copies() {

@@ -28,7 +28,9 @@ impl<P: Player> Campaign<'_, P> {
         let locks =
             BTreeSet::from_iter(logs.iter().flat_map(|log| locks_with_left_keys(profile, log)));
         // The job of a web server or worker may go on after its client has exited.
-        let Some(&first) = locks.first().filter(|_| !profile.harness.has_server) else { return };
+        let Some(&first) = locks.first().filter(|_| !profile.harness.has_instances()) else {
+            return;
+        };
         let serial = Plan::scheduled(Schedule::new(Admission::Serial, 0));
         let log = self.runner.run(Some(&Play::new(profile, first, serial)));
         let Some(began) = log.of_copy(1).time_of(|it| matches!(it, Event::Admitted)) else {

@@ -157,13 +157,13 @@ impl<'a, P: Player> Runner<'a, P> {
         let length = *locked(&self.length);
         let ttl = play.and_then(|play| play.target().ttl).unwrap_or(0);
         let service_time = length.map_or(0, |length| length + 4 * ttl.min(self.timeout));
-        let is_spread = play.is_some_and(|play| play.profile.harness.is_spread);
+        let has_own_instances = play.is_some_and(|play| play.profile.harness.has_own_instances());
         Order {
             play: play.cloned(),
             length,
             timeout: self.timeout + service_time,
             keeps_traffic: false,
-            harness: Harness { is_spread, ..self.harness.clone() },
+            harness: self.harness.with_own_instances(has_own_instances),
             is_first: false,
             pose: locked(&self.pose).clone(),
         }

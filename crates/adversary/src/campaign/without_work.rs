@@ -49,8 +49,8 @@ impl<P: Player> Campaign<'_, P> {
 /// once.
 pub(super) fn restrict(agenda: &mut Agenda, program: Program<'_>) {
     let harness = &program.profile.harness;
-    let left_out = if harness.has_server {
-        let server = harness.server_name();
+    let left_out = if harness.has_instances() {
+        let server = harness.instance_name();
         Outcome::not_checked(format!("they need faults that a running {server} does not get"), "")
     } else {
         Outcome::not_checked("they need steps of work, which --work names", "")
@@ -65,7 +65,7 @@ pub(super) fn restrict(agenda: &mut Agenda, program: Program<'_>) {
     for (hazard, outcome) in &mut agenda.outcomes {
         // A doubt keeps its own reason. So does a hazard that steps of work would not bring within reach.
         let is_beyond_steps =
-            outcome.is_out_of_reach && !harness.has_server && *hazard != Hazard::TwoHolders
+            outcome.is_out_of_reach && !harness.has_instances() && *hazard != Hazard::TwoHolders
                 || program.releases().is_err_and(|unreleased| unreleased.reason == outcome.reason);
         if outcome.verdict == Verdict::NotChecked && !outcome.is_in_doubt && !is_beyond_steps {
             *outcome = Outcome { is_out_of_reach: outcome.is_out_of_reach, ..left_out.clone() };
@@ -80,6 +80,6 @@ pub(super) fn restrict(agenda: &mut Agenda, program: Program<'_>) {
 fn can_play(step: &Step, harness: &Harness) -> bool {
     match (step.fault, step.role) {
         (Fault::Steal, Role::Release) | (Fault::Scripts | Fault::Kill, _) => true,
-        (fault, _) => !harness.has_server && fault != Fault::Partition,
+        (fault, _) => !harness.has_instances() && fault != Fault::Partition,
     }
 }

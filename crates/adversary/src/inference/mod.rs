@@ -21,7 +21,7 @@ use crate::log::{Effect, End, Event, Events, Log, Micros, Request};
 use crate::profile::work::Work;
 use crate::profile::{Lock, Profile, Source};
 use crate::results::allowance::allowed_at;
-use crate::{Allowance, Harness, Role};
+use crate::{Allowance, Harness, ProgramKind, Role};
 use samples::measure;
 
 /// What is known about the program, apart from its undisturbed runs.
@@ -62,9 +62,11 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
         meant.map(|lock| lock.pattern.clone()).collect()
     };
     let is_service = logs.iter().any(|log| log.end == End::Stopped);
-    let harness = hints.harness.cloned().unwrap_or_default();
+    let mut harness = hints.harness.cloned().unwrap_or_default();
+    harness.kind =
+        hints.service_time.filter(|_| is_service).map_or(harness.kind, ProgramKind::Service);
     let mut profile = Profile {
-        ignores_work: harness.has_server || harness.has_check() && hints.work.is_none(),
+        ignores_work: harness.has_instances() || harness.has_check() && hints.work.is_none(),
         harness,
         is_work_named: hints.work.is_some(),
         is_suite: test_runner::is_suite(hints.command, logs),
@@ -73,7 +75,6 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
         locks,
         skipped_keys: left_out(false),
         minor_locks: left_out(true),
-        service_time: hints.service_time.filter(|_| is_service),
         scripts: logs.iter().flat_map(|log| log.scripts.iter().cloned()).collect(),
         duration: logs.iter().map(Log::cut).max().unwrap_or(0),
         patience: hints.patience,

@@ -63,7 +63,7 @@ pub(crate) fn time_to_watch(profile: &Profile, longest_ttl: Micros) -> Option<Mi
         let needed = ttl + profile.work.time_to_notice() + profile.work.pace;
         let mut open = lock.leases().filter(|lease| lease.is_cut_off && lease.steps > 0);
         let lease = open.find(|lease| lease.length < needed)?;
-        Some(profile.service_time? + needed - lease.length + SECOND)
+        Some(profile.service_time()? + needed - lease.length + SECOND)
     });
     needed.max()
 }

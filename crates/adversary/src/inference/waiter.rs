@@ -44,11 +44,11 @@ impl Waiter {
             main >= STEPS && held.get(*kind).is_some_and(|count| *count <= main + 1)
         };
         let is_idle = done.keys().all(|kind| is_background(&kind));
-        // A leader was never seen without its lock, lines after a release were, and each instance of a service
+        // A leader was never seen without its lock, lines after a release were, and each copy of a service
         // may write a heartbeat.
-        let Profile { work, service_time, locks, .. } = &play.profile;
+        let Profile { work, locks, .. } = &play.profile;
         let is_unproven = |kind: &String| {
-            (service_time.is_some() && work.writes.contains(kind))
+            (play.profile.is_service() && work.writes.contains(kind))
                 || ((locks[play.lock].is_kept() || work.trails) && work.lines.contains(kind))
         };
         let background = done.keys().filter(|kind| is_background(kind) || is_unproven(kind));

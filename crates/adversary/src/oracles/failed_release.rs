@@ -49,7 +49,7 @@ mod tests {
         let lost = "0 acquire, 900 reply_loss release#1, 900 release";
         case.violated(&format!("{lost}, 950 exit 3"), "exit code 3");
         case.held(&format!("{lost}, 950 exit 0"));
-        case.profile.service_time = Some(SECOND);
+        case.profile.harness.kind = crate::ProgramKind::Service(SECOND);
         case.unknown(lost, "a command that ends with its job");
     }
 }

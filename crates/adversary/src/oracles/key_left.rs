@@ -142,7 +142,7 @@ mod tests {
         let released = format!("{denied}, 20 release key=first");
         case.violated(denied, "without releasing first");
         case.held(&released);
-        case.profile.service_time = Some(SECOND);
+        case.profile.harness.kind = crate::ProgramKind::Service(SECOND);
         case.profile.locks[0].is_concurrent = true;
         case.unknown(&released, "a command that ends with its job");
     }

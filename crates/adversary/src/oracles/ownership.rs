@@ -90,7 +90,7 @@ fn clears_stale_key(run: &Run<'_>, executed: &LockRequest<'_>) -> bool {
 /// same process, and some locks, such as Spring's `RedisLockRegistry`, have one token for each process.
 fn has_met_own_instance(run: &Run<'_>, executed: &LockRequest<'_>) -> bool {
     let request = executed.request;
-    run.profile.harness.has_server
+    run.profile.harness.has_instances()
         && executed.anomaly == Some(Anomaly::DeletedRival)
         && request.removes_own_token()
 }

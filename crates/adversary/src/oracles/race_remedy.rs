@@ -120,8 +120,8 @@ fn outside_lease(interleaving: &Interleaving<'_>) -> Option<&'static str> {
 /// during the hold, unless the leader has already written shared data: reading again would not help then.
 fn may_have_read_too_early(interleaving: &Interleaving<'_>, before: &[AnnotatedRequest]) -> bool {
     // A web server may still be at work for a client that has ended.
-    let have_followers_finished =
-        interleaving.has_hold_ended(HoldEnd::Ended) && !interleaving.run.profile.harness.has_server;
+    let have_followers_finished = interleaving.has_hold_ended(HoldEnd::Ended)
+        && !interleaving.run.profile.harness.has_instances();
     let has_written = before.iter().any(|it| is_readable_conflict(it) && is_conflicting_write(it));
     before.iter().any(|request| request.is_stale) || have_followers_finished && !has_written
 }

@@ -38,7 +38,7 @@ impl Program<'_> {
     /// Requires a command that exits by itself, for hazards that show in how it ends. For a service, the runs are still
     /// played and may find the hazard, but cannot make it clean.
     pub(super) fn exits(&self) -> Aim {
-        match self.profile.service_time {
+        match self.profile.service_time() {
             Some(_) => {
                 let reason = "it shows only in a command that ends with its job";
                 Ok(Outcome { is_for_other_test: true, ..Outcome::out_of_reach(reason) })

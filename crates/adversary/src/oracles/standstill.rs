@@ -37,11 +37,13 @@ impl Oracle for AllWait {
     fn race(&self, interleaving: &Interleaving<'_>) -> Option<Violation> {
         let run @ Run { log, profile, .. } = interleaving.run;
         let standstill = log.standstill.as_ref()?;
-        let may_be_idle = profile.is_service() || profile.harness.has_worker;
         // A timeout or a disturbance that we have caused may have left the lock taken.
         let was_upset = interleaving.disturbed.is_some()
             || log.time_of(|it| matches!(it, Event::GaveUp)).is_some();
-        if may_be_idle || was_upset || interleaving.admission == Admission::Serial {
+        if profile.harness.waits_when_idle()
+            || was_upset
+            || interleaving.admission == Admission::Serial
+        {
             return None;
         }
         let since = last_progress(run);
@@ -119,6 +121,6 @@ fn waits(Run { log, profile, .. }: &Run<'_>, standstill: &Standstill) -> Vec<(us
             .then(|| (copy, format!("{how} {}", shortened(&call.label))))
     });
     // A web server may keep a subscription for other reasons than a request.
-    let subscribers = standstill.subscribers.iter().filter(|_| !profile.harness.has_server);
+    let subscribers = standstill.subscribers.iter().filter(|_| !profile.harness.has_instances());
     requests.chain(subscribers.map(|copy| (*copy, "listening on a channel".to_owned()))).collect()
 }

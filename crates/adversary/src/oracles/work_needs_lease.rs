@@ -141,7 +141,7 @@ fn is_about_waiting(hazard: Hazard) -> bool {
 }
 
 /// For `works_after_denial`: asks the user about a line that would be work, had a denied copy not printed it too. It
-/// may be a status line, or the very work that the denial should have stopped. Each instance of a service may rightly
+/// may be a status line, or the very work that the denial should have stopped. Each copy of a service may rightly
 /// print such lines, so `--require all` does not fail for them if other work shows.
 fn ask_about_lines_of_waiter(hazard: Hazard, program: Program<'_>) -> Option<Outcome> {
     let work = &program.profile.work;

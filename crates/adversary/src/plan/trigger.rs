@@ -8,7 +8,7 @@ use crate::{Fault, Plan, Role, Step};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Trigger {
-    /// Nothing but other instances of the program.
+    /// Nothing but other copies of the program.
     NoFault,
     /// An event such as a deployment or a dropped connection.
     Everyday,

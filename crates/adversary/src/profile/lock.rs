@@ -81,7 +81,7 @@ pub struct Lock {
     pub(crate) was_stalled: bool,
     /// What each kind of request does to the lock, by the request's signature.
     pub(crate) usages: BTreeMap<String, Usage>,
-    /// The `DUMP` of one of its keys. Restored, it is the rival: another instance of the program.
+    /// The `DUMP` of one of its keys. Restored, it is the rival: another copy of the program.
     pub(crate) rival: Vec<u8>,
     /// The lock's leases in each undisturbed run.
     pub(crate) samples: Vec<Vec<Sample>>,
@@ -257,7 +257,7 @@ impl Lock {
     /// Whether the key may be a queue's or a framework's own, which the user cannot change. Any that a web server or
     /// worker uses may be, unless the user has named it or it was seen to keep a second copy out.
     pub(crate) fn may_be_foreign(&self, harness: &Harness) -> bool {
-        harness.has_server && self.source != Source::Named && !self.has_kept_copy_out
+        harness.has_instances() && self.source != Source::Named && !self.has_kept_copy_out
     }
 
     /// Whether the key was seen to go away again, or has a TTL.

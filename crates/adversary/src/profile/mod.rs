@@ -14,10 +14,10 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use wildmatch::WildMatch;
 
-use crate::Harness;
 use crate::guesses::template::{digest, mask};
 use crate::guesses::thresholds::SLOW_START;
 use crate::log::Micros;
+use crate::{Harness, ProgramKind};
 use baseline::Baseline;
 pub use lock::Lock;
 pub(crate) use lock::{Apart, Exclusion, Fencing, LockedOut, Sample, Source, Usage};
@@ -32,8 +32,6 @@ pub struct Profile {
     pub skipped_keys: Vec<String>,
     /// The patterns of the locks that a service holds only for a moment, beside the one that it works under.
     pub minor_locks: Vec<String>,
-    /// If the program is a service: for how long the user lets it run.
-    pub service_time: Option<Micros>,
     /// Whether a test runner runs the program.
     #[serde(default)]
     pub(crate) is_suite: bool,
@@ -103,7 +101,12 @@ impl Profile {
 
     /// Whether the command never exits by itself.
     pub fn is_service(&self) -> bool {
-        self.service_time.is_some()
+        self.service_time().is_some()
+    }
+
+    /// If the program is a service: for how long the user lets it run.
+    pub(crate) fn service_time(&self) -> Option<Micros> {
+        if let ProgramKind::Service(time) = self.harness.kind { Some(time) } else { None }
     }
 
     pub(crate) fn baseline(&self, copy: usize) -> &Baseline {

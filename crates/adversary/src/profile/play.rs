@@ -27,7 +27,8 @@ impl Play {
     /// A run in which all hazards count.
     pub(crate) fn new(profile: &Profile, lock: usize, plan: Plan) -> Play {
         let mut profile = profile.clone();
-        profile.harness.is_spread = plan.schedule.as_ref().is_some_and(|it| it.is_spread);
+        let are_own = plan.schedule.as_ref().is_some_and(|it| it.has_own_instances);
+        profile.harness = profile.harness.with_own_instances(are_own);
         Play { profile, lock, plan, wanted: Vec::new(), is_cell: false, longest_reply: None }
     }
 

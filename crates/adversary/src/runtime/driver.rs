@@ -31,8 +31,8 @@ pub(super) struct Driver {
     pub(super) controls: RefCell<Vec<UnboundedSender<Control>>>,
     /// By the ID of a copy: how each server fails for it.
     pub(super) outages: Vec<Vec<watch::Sender<Option<Outage>>>>,
-    /// By the ID of a copy: whether the intake of its worker is closed. Empty unless several workers may run.
-    pub(super) intakes: Vec<watch::Sender<bool>>,
+    /// By the ID of a copy: whether its worker is suspended. Empty unless several workers may run.
+    pub(super) suspensions: Vec<watch::Sender<bool>>,
     /// How many commands are being taken back for that.
     pub(super) recalls: Cell<usize>,
     pub(super) began: Cell<Instant>,
@@ -66,7 +66,9 @@ impl Driver {
                 Action::Outage { id, node, outage } => {
                     _ = self.outages[id][node].send_replace(outage)
                 }
-                Action::Intake { id, is_closed } => _ = self.intakes[id].send_replace(is_closed),
+                Action::Suspension { id, is_suspended } => {
+                    _ = self.suspensions[id].send_replace(is_suspended)
+                }
                 Action::RemoveKey(key) => (0..self.nodes.len())
                     .for_each(|node| drop(spawn_local(Rc::clone(self).remove(node, key.clone())))),
                 Action::Wake(at) => drop(spawn_local(Rc::clone(self).wake(at))),

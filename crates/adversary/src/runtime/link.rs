@@ -68,7 +68,7 @@ pub(super) async fn serve(proxy: Rc<Proxy>, node: usize, id: u32, client: TcpStr
     let inbox = Rc::new(Inbox::default());
     let reading = spawn_local(inbox::read(Rc::clone(&proxy), Rc::clone(&inbox), reader));
     let wire = Wire::start(Rc::clone(&proxy), node, id, upstream, writer);
-    let recalling = recall.map(|recall| spawn_local(recall.follow_intake(Rc::clone(&wire))));
+    let recalling = recall.map(|recall| spawn_local(recall.follow_suspension(Rc::clone(&wire))));
     let outages = proxy.watch_outages(node);
     proxy.wires.borrow_mut().insert(id, Rc::downgrade(&wire));
     let mut link =
@@ -157,7 +157,7 @@ impl Link {
         if self.blocked_since.is_some() {
             self.await_turn().await?;
         }
-        // The request may queue a job, which a worker must not get whose intake has just been closed.
+        // The request may queue a job, which a worker must not get that has just been suspended.
         while proxy.driver.recalls.get() > 0 {
             proxy.driver.sleep_until(proxy.now() + MS).await;
         }

@@ -28,10 +28,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::{JoinHandle, spawn_local};
 
+use crate::Fault;
 use crate::log::{End, Entry, Event, Log, Micros};
 use crate::profile::Profile;
 use crate::scheduler::{Idle, Order, RunState};
-use crate::{Fault, Harness};
 pub use backend::Backend;
 use driver::Driver;
 #[cfg(test)]
@@ -86,10 +86,11 @@ impl Runtime {
             let admin = Upstream::open(&server.socket()).await.map_err(system)?;
             nodes.push(Node { server, admin: Mutex::new(admin) });
         }
-        let copies = if order.harness.has_server { order.harness.copies() } else { order.copies() };
+        let copies =
+            if order.harness.has_instances() { order.harness.copies() } else { order.copies() };
         // The proxies outlive a run, so they are ready for those in which each copy has an instance of its own.
-        let widest = Harness { is_spread: order.harness.may_spread(), ..order.harness.clone() };
-        let workers = if widest.steers_jobs() { copies } else { 0 };
+        let widest = order.harness.with_own_instances(true);
+        let workers = if widest.routes_jobs() { copies } else { 0 };
         let driver = Rc::new(Driver {
             run: RefCell::new(RunState::new(copies, Vec::new())),
             scheduler: RefCell::new(Box::new(Idle)),
@@ -97,7 +98,7 @@ impl Runtime {
             outages: (0..copies)
                 .map(|_| nodes.iter().map(|_| watch::Sender::new(None)).collect())
                 .collect(),
-            intakes: (0..workers).map(|_| watch::Sender::new(false)).collect(),
+            suspensions: (0..workers).map(|_| watch::Sender::new(false)).collect(),
             recalls: Cell::new(0),
             began: Cell::new(leasehold_rig::now()),
             nodes: Rc::new(nodes),
@@ -253,7 +254,10 @@ impl Runtime {
         let traffic = proxy.traffic().await.map(Box::new);
         let until = proxy.now();
         self.driver.scheduler.replace(Box::new(Idle));
-        self.driver.intakes.iter().for_each(|is_closed| _ = is_closed.send_replace(false));
+        self.driver
+            .suspensions
+            .iter()
+            .for_each(|is_suspended| _ = is_suspended.send_replace(false));
         let mut entries = std::mem::take(&mut proxy.driver.run.borrow_mut().log.entries);
         if end == End::TooLong && proxy.profile.borrow().is_none() {
             shorten(&mut entries);

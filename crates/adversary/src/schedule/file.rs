@@ -99,7 +99,7 @@ impl Table {
             other_leads: schedule.leader == 1,
             starts_late: schedule.admission == Admission::Late,
             outlasts_waiter: schedule.outlasts_waiters(),
-            own_instances: schedule.is_spread,
+            own_instances: schedule.has_own_instances,
             overlaps_holds: schedule.overlaps_holds,
             lost_keys: hold.and_then(|rule| rule.disturbance).map(|_| schedule.keys.clone()),
             rules: rules.filter_map(RuleTable::of).collect(),
@@ -107,8 +107,8 @@ impl Table {
     }
 
     pub(crate) fn schedule(&self, copies: usize) -> Schedule {
-        let (is_spread, overlaps_holds) = (self.own_instances, self.overlaps_holds);
-        let mut schedule = Schedule { copies, is_spread, overlaps_holds, ..self.order() };
+        let (has_own_instances, overlaps_holds) = (self.own_instances, self.overlaps_holds);
+        let mut schedule = Schedule { copies, has_own_instances, overlaps_holds, ..self.order() };
         schedule.rules.extend(self.rules.iter().filter_map(RuleTable::rule));
         schedule
     }

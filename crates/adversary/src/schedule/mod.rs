@@ -28,7 +28,7 @@ pub struct Schedule {
     pub(crate) survey: Option<Survey>,
     /// Whether each copy has a web server or worker of its own.
     #[serde(default)]
-    pub is_spread: bool,
+    pub has_own_instances: bool,
     /// Whether the second rule applies as soon as the followers are let in. Its message then ends the first hold.
     #[serde(default)]
     pub(crate) overlaps_holds: bool,
@@ -108,7 +108,7 @@ impl Schedule {
             keys: Vec::new(),
             open_locks: Vec::new(),
             survey: None,
-            is_spread: false,
+            has_own_instances: false,
             overlaps_holds: false,
         }
     }
@@ -164,8 +164,8 @@ impl Schedule {
         let mut servers = self.rules.iter().filter_map(|rule| Some(&rule.target.call()?.server));
         let server = servers.find(|server| *server != REDIS && !harness.via.contains(server));
         let other = (self.leader == 1 && !harness.has_other).then(|| "--other".to_owned());
-        let instances =
-            (self.is_spread && !harness.has_server).then(|| "--serve or --worker".to_owned());
+        let instances = (self.has_own_instances && !harness.has_instances())
+            .then(|| "--serve or --worker".to_owned());
         server.map(|variable| format!("--via {variable:.100}")).or(other).or(instances)
     }
 
@@ -196,7 +196,7 @@ impl fmt::Display for Schedule {
             (_, []) => f.write_str("one copy after the other"),
             _ => f.write_str(&rules.join(", then ")),
         }?;
-        if self.is_spread { write!(f, ", on {} instances", self.copies) } else { Ok(()) }
+        if self.has_own_instances { write!(f, ", on {} instances", self.copies) } else { Ok(()) }
     }
 }
 

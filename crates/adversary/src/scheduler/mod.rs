@@ -124,7 +124,7 @@ impl Order {
         match (&self.play, self.schedule()) {
             (None, _) => Box::new(undisturbed::Undisturbed {
                 length: self.length,
-                has_server: self.harness.has_server,
+                has_instances: self.harness.has_instances(),
             }),
             (Some(play), Some(schedule)) => match &schedule.survey {
                 Some(survey) => Box::new(schedules::Surveyor::new(play, schedule, survey)),

@@ -49,7 +49,7 @@ pub(crate) enum Outage {
 pub(crate) enum Action {
     Control { id: usize, control: Control },
     Outage { id: usize, node: usize, outage: Option<Outage> },
-    Intake { id: usize, is_closed: bool },
+    Suspension { id: usize, is_suspended: bool },
     Wake(Micros),
     RemoveKey(Key),
 }
@@ -82,8 +82,8 @@ pub(crate) struct CopyState {
     /// For how long one of its threads has been running or ready to run, if the system tells.
     pub(crate) busy: Micros,
     pub(crate) outages: [Option<Outage>; MAX_NODES],
-    /// Whether its worker is to get no job. See [`RunState::set_intake`].
-    pub(crate) is_intake_closed: bool,
+    /// Whether its worker is to get no job. See [`RunState::suspend_worker`].
+    pub(crate) is_worker_suspended: bool,
     /// Whether its web server or worker has crashed, and is not ready again yet.
     pub(crate) is_down: bool,
 }
@@ -210,12 +210,12 @@ impl RunState {
         self.actions.push(Action::Outage { id: self.copies[copy].id, node, outage });
     }
 
-    /// Closes or opens the intake of a copy's worker. While that is closed, the runtime takes back the commands with
+    /// Suspends a copy's worker, or lets it take jobs again. While it is suspended, the runtime takes back the commands with
     /// which the worker is blocked at Redis, such as `BRPOP`. The scheduler must hold its new ones.
-    pub(crate) fn set_intake(&mut self, copy: usize, is_closed: bool) {
+    pub(crate) fn suspend_worker(&mut self, copy: usize, is_suspended: bool) {
         let state = &mut self.copies[copy];
-        if std::mem::replace(&mut state.is_intake_closed, is_closed) != is_closed {
-            self.actions.push(Action::Intake { id: state.id, is_closed });
+        if std::mem::replace(&mut state.is_worker_suspended, is_suspended) != is_suspended {
+            self.actions.push(Action::Suspension { id: state.id, is_suspended });
         }
     }
 

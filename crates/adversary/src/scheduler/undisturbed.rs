@@ -14,14 +14,14 @@ const AFTER_RESPONSE: Micros = 3 * SECOND;
 pub(super) struct Undisturbed {
     /// How long after its first connection the command gets SIGTERM.
     pub(super) length: Option<Micros>,
-    pub(super) has_server: bool,
+    pub(super) has_instances: bool,
 }
 
 impl Scheduler for Undisturbed {
     /// Ends the run as soon as the command has ended. If the command is only the client of a web server or a worker,
     /// that may still be at work, and `tick` ends the run.
     fn logged(&mut self, _: usize, run: &mut RunState) {
-        if let Some(end) = run.copies[0].end().filter(|_| !self.has_server) {
+        if let Some(end) = run.copies[0].end().filter(|_| !self.has_instances) {
             run.end(end);
         }
     }

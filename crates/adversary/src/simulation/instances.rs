@@ -5,7 +5,7 @@ use leasehold_history::Severity;
 use super::Program;
 use super::tests::{CORRECT, Tested};
 use crate::results::Verdict;
-use crate::{Disturbance, Hazard, Headline, PlanFile};
+use crate::{Disturbance, Hazard, Headline, Layout, PlanFile, ProgramKind};
 
 const KEY_PER_PROCESS: &str = "if elsewhere key lock:other, lock, load, store, unlock";
 /// A mutex of the process keeps its requests apart, and hides that the read comes too early.
@@ -28,7 +28,7 @@ fn a_race_between_instances_is_found_and_says_that_it_needs_them() {
         replay(script).test(&format!("{name}_replayed")).is(Verdict::Found, "needs two instances");
         replay(CORRECT).test(&format!("{name}_fixed")).has_passed();
     }
-    Program::new(KEY_PER_PROCESS).served().single_instance().test("single_instance").has_passed();
+    Program::new(KEY_PER_PROCESS).single_instance().test("single_instance").has_passed();
 }
 
 #[test]
@@ -42,8 +42,7 @@ fn a_waiter_that_goes_on_into_a_mutex_of_its_instance_is_outlasted_on_two() {
 
 #[test]
 fn the_lock_of_a_worker_that_does_one_job_at_a_time_is_seen_before_its_race() {
-    let worker =
-        |script| Program::new(script).served().with(|it| it.options.harness.has_worker = true);
+    let worker = |script| Program::new(script).of_kind(ProgramKind::Worker(Layout::Shared));
     let late_write = "accept, lock, load, unlock, store";
     let tested = worker(late_write).test("worker_in_turn");
     let unreached = tested.results.coverage.as_ref().unwrap().first_unreached.as_deref();
@@ -120,7 +119,7 @@ fn a_denied_copy_that_deletes_the_key_is_an_error_even_if_the_check_passes() {
     let gives_up = "try 1, if denied unlock, if denied exit 0, load, store, unlock";
     for is_served in [false, true] {
         let program = |script| {
-            program(script).with(|it| it.options.harness.has_server = is_served).single_instance()
+            if is_served { program(script).single_instance() } else { program(script) }
         };
         let tested = program(deletes).test(&format!("denied_deletes_{is_served}"));
         assert_eq!(tested.outcome(hazard).verdict, Verdict::Found);
@@ -139,7 +138,7 @@ fn a_denied_copy_that_deletes_the_key_is_an_error_even_if_the_check_passes() {
 fn a_release_during_the_hold_of_another_thread_is_not_taken_for_that_of_the_denied_copy() {
     // The holder releases twice, as with `defer` beside an early unlock. Its thread's write is held meanwhile.
     let script = "lock, load, store, & db note, sleep 150, unlock, join, unlock";
-    let tested = Program::new(script).served().single_instance().unreduced().test("releases_twice");
+    let tested = Program::new(script).single_instance().unreduced().test("releases_twice");
     assert!(tested.outcome(Hazard::DeletedByAnothersRelease).finding.is_none());
 }
 

@@ -214,8 +214,8 @@ proptest! {
         let verdict = |plays_all_holds| {
             let program = Program::new(one).beside(other).with(|program| {
                 program.options.plays_all_holds = plays_all_holds;
-                program.options.harness.has_server = is_served;
             });
+            let program = if is_served { program.served() } else { program };
             let results = crate::test(&program, &program.options).unwrap();
             results.outcomes[&(Hazard::VerifyFailed, Scope::Program)].verdict == Verdict::Found
         };

@@ -209,7 +209,7 @@ impl Thread {
         match condition {
             "denied" => self.is_denied,
             "crowded" => self.world.order.schedule().is_some_and(|it| !it.open_locks.is_empty()),
-            "elsewhere" => self.world.order.harness.is_spread && self.id > 0,
+            "elsewhere" => self.world.order.harness.has_own_instances() && self.id > 0,
             "waited" => self.has_waited,
             "unset" => self.loaded == 0,
             "first" => self.world.number == 0,

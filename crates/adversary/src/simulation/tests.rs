@@ -12,7 +12,9 @@ use crate::log::{Admission, Entry, Event, Log, MS, SECOND, Scheduling};
 use crate::oracles::judgement::judge;
 use crate::results::{Outcome, Refusal, Results, Scope, Verdict};
 use crate::schedule::{CallId, Target};
-use crate::{Disturbance, Hazard, Order, Plan, PlanFile, Player, Schedule, Task};
+use crate::{
+    Disturbance, Hazard, Layout, Order, Plan, PlanFile, Player, ProgramKind, Schedule, Task,
+};
 
 pub(super) const CORRECT: &str = "lock, load, store, unlock";
 pub(super) const LATE_WRITE: &str = "lock, load, unlock, store";
@@ -51,11 +53,15 @@ impl Program {
     }
 
     pub(super) fn served(self) -> Program {
-        self.with(|program| program.options.harness.has_server = true)
+        self.of_kind(ProgramKind::Server(Layout::Shared))
+    }
+
+    pub(super) fn of_kind(self, kind: ProgramKind) -> Program {
+        self.with(|program| program.options.harness.kind = kind)
     }
 
     pub(super) fn single_instance(self) -> Program {
-        self.with(|program| program.options.harness.is_single_instance = true)
+        self.of_kind(ProgramKind::Server(Layout::Single))
     }
 
     pub(super) fn unreduced(self) -> Program {

@@ -323,7 +323,7 @@ impl World {
             // Each request looks at the outages of its copy when it connects.
             Action::Outage { .. } => {}
             // No script takes a job from a queue.
-            Action::Intake { .. } => {}
+            Action::Suspension { .. } => {}
         }
     }
 
@@ -353,7 +353,7 @@ impl World {
                 return;
             }
             process.exit_code = Some(code.unwrap_or(137));
-            if !self.order.harness.has_server {
+            if !self.order.harness.has_instances() {
                 process.threads.iter().for_each(AbortHandle::abort);
                 self.owners.borrow_mut().retain(|_, owner| *owner != id);
             }

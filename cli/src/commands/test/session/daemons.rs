@@ -8,10 +8,10 @@ use rustix::process::Signal;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::stop;
+use crate::commands::test::copy::Crash;
 use crate::commands::test::daemon::{Daemon, Kind};
 use crate::commands::test::environment::Environment;
 use crate::commands::test::hooks::Commands;
-use crate::commands::test::instance::Crash;
 use crate::commands::test::load;
 use crate::commands::test::port::Port;
 use crate::commands::test::worker::system;

@@ -34,12 +34,15 @@ impl<P: Player> Search<'_, P> {
         let mut has_counted = false;
         let mut first_void = None;
         // Several instances come first, since they are running, and no mutex of one keeps their copies apart.
-        let was_spread = self.is_spread;
-        for is_spread in [true, false].into_iter().filter(|is_spread| was_spread || !is_spread) {
+        let had_own_instances = self.has_own_instances;
+        for has_own_instances in [true, false]
+            .into_iter()
+            .filter(|has_own_instances| had_own_instances || !has_own_instances)
+        {
             if checks.is_empty() {
                 break;
             }
-            self.is_spread = is_spread;
+            self.has_own_instances = has_own_instances;
             let schedules = self.control_schedules(holds);
             self.show(Progress::Phase("control runs", schedules.len()));
             for schedule in schedules {

@@ -1,7 +1,7 @@
 //! One run of a schedule, and what the search needs to know about it.
 
 use crate::analysis::Run;
-use crate::analysis::denied::{RareRequest, rare_requests};
+use crate::analysis::branches::{BranchRequest, branch_requests};
 use crate::analysis::footprint::{Footprint, SentRequest, sent_requests};
 use crate::analysis::interleaving::Interleaving;
 use crate::campaign::tally::Tally;
@@ -49,7 +49,7 @@ pub(super) struct Execution {
     /// If the leader's lease kept the followers out for the whole hold: what was used during the hold.
     pub(super) footprint_while_denied: Option<Footprint>,
     /// The requests that need holds of their own.
-    pub(super) rare_requests: Vec<RareRequest>,
+    pub(super) branch_requests: Vec<BranchRequest>,
 }
 
 impl Execution {
@@ -88,7 +88,7 @@ impl Execution {
             footprints: footprints(&interleaving, &sent),
             footprint_of_waiters: during_hold.clone().filter(|_| !may_do_anything),
             footprint_while_denied: during_hold.filter(|_| were_kept_out),
-            rare_requests: rare_requests(&interleaving, &sent),
+            branch_requests: branch_requests(&interleaving, &sent),
             void,
             tally,
             failures: failures.into_iter().flatten().collect(),

@@ -18,7 +18,7 @@ impl<P: Player> Search<'_, P> {
     /// job. If the server sends anything, it is watched a second time, since the first may have seen the end of the
     /// last job. Each time lasts as long as a job, up to `--patience`, to see the timers that fire during every job.
     pub(super) fn find_idle_requests(&mut self) {
-        if !self.profile.harness.has_server {
+        if !self.profile.harness.has_instances() {
             return;
         }
         let jobs = self.profile.baselines.iter().map(|usual| usual.lead + usual.length);
@@ -39,7 +39,7 @@ impl<P: Player> Search<'_, P> {
         }
 
         if self.profile.idle.iter().any(is_unreadable) {
-            let server = self.profile.harness.server_name();
+            let server = self.profile.harness.instance_name();
             let reason = format!(
                 "the idle {server} sends requests that cannot be read, so a hold may have met one of those"
             );
@@ -58,12 +58,12 @@ impl<P: Player> Search<'_, P> {
 
     /// Whether the user's server, if there is one, sends this kind of request while it is idle for a long time.
     pub(super) fn is_sent_by_timer(&mut self, call: &Call) -> bool {
-        if !self.profile.harness.has_server {
+        if !self.profile.harness.has_instances() {
             return false;
         }
-        let kinds = self.rare_idle.take();
+        let kinds = self.timer_requests.take();
         let kinds = kinds.unwrap_or_else(|| self.kinds_while_idle(self.profile.patience + SECOND));
-        self.rare_idle.insert(kinds).contains(&call.kind())
+        self.timer_requests.insert(kinds).contains(&call.kind())
     }
 
     /// The kinds of requests that the user's server sends in this time while no copy runs.

@@ -58,28 +58,28 @@ impl Turns {
 impl<P: Player> Search<'_, P> {
     /// Lets the next schedules give each copy an instance of its own, and returns whether they do. If that should work
     /// and does not, the search goes on with one instance, and a pass is "Partly checked".
-    pub(super) fn spread(&mut self, holds: &Holds) -> bool {
+    pub(super) fn scale_out(&mut self, holds: &Holds) -> bool {
         let harness = &self.profile.harness;
-        self.coverage.instances = self.coverage.instances.or(harness.has_server.then_some(1));
-        if !harness.may_spread() {
+        self.coverage.instances = self.coverage.instances.or(harness.has_instances().then_some(1));
+        if !harness.may_scale_out() {
             return false;
         }
         let copies = harness.copies();
-        if self.spreading.is_none() {
+        if self.scaling_out.is_none() {
             self.look_for_workers_lock(holds);
-            self.is_spread = true;
+            self.has_own_instances = true;
             let result = self.try_instances().map_err(|(why, hint)| {
                 (format!("only one instance was tested, because {why}"), hint)
             });
             self.partly_checked.splice(..0, result.clone().err().map(|gap| (None, gap)));
             self.coverage.instances = Some(if result.is_ok() { copies } else { 1 });
-            let have_started = self.spreading.insert(result).is_ok();
+            let have_started = self.scaling_out.insert(result).is_ok();
             if have_started {
                 self.look_for_workers_lock(holds);
             }
         }
-        self.is_spread = self.spreading == Some(Ok(()));
-        self.is_spread
+        self.has_own_instances = self.scaling_out == Some(Ok(()));
+        self.has_own_instances
     }
 
     /// Holds each release of a worker's job once, until a key is seen to keep the other copy out. That decides whether a
@@ -88,7 +88,7 @@ impl<P: Player> Search<'_, P> {
         let is_release =
             |it: &&HoldPoint| holds.call(it).role == Some(Role::Release) && !it.is_reply();
         for point in holds.points.iter().filter(is_release).filter(|it| it.is_in_every_run) {
-            let is_open = self.profile.harness.has_worker && !self.has_lock();
+            let is_open = self.profile.harness.has_queue() && !self.has_lock();
             if is_open && !self.has_played(&point.schedule) {
                 self.execute(point.schedule.clone());
             }
@@ -100,7 +100,7 @@ impl<P: Player> Search<'_, P> {
     fn has_lock(&self) -> bool {
         let harness = &self.profile.harness;
         let is_programs_lock = |lock: &Lock| {
-            !lock.may_be_foreign(harness) || !harness.has_worker && lock.is_recognised()
+            !lock.may_be_foreign(harness) || !harness.has_queue() && lock.is_recognised()
         };
         !self.campaign.options.keys.is_empty() || self.profile.locks.iter().any(is_programs_lock)
     }
@@ -109,7 +109,7 @@ impl<P: Player> Search<'_, P> {
     /// may still be starting, so each run gets a second try.
     fn try_instances(&mut self) -> Result<(), ReasonAndHint> {
         let harness = &self.profile.harness;
-        if harness.has_worker && harness.has_fixed_port {
+        if harness.has_queue() && harness.has_fixed_port {
             let reason = "--port gives all workers one address, so their jobs cannot be steered";
             return Err((
                 reason.to_owned(),
@@ -146,7 +146,7 @@ impl<P: Player> Search<'_, P> {
                 Some("a copy ends with another exit code on an instance of its own".to_owned())
             }
             (None, None) if usual.on_locks.is_subset(&turns.own) => None,
-            _ if harness.has_worker => Some("the jobs did not reach different workers".to_owned()),
+            _ if harness.has_queue() => Some("the jobs did not reach different workers".to_owned()),
             (Some(void), _) => Some(format!("on two, {}", void.reason())),
             (None, None) => Some("the requests did not reach different servers".to_owned()),
         };
@@ -158,9 +158,12 @@ impl<P: Player> Search<'_, P> {
     /// lock in Redis may never have been meant for several, so it only gets a warning.
     pub(super) fn with_instances_named(&self, hazard: Hazard, mut outcome: Outcome) -> Outcome {
         let Some(finding) = outcome.finding.as_mut() else { return outcome };
-        let spread =
-            finding.plan.schedule.as_ref().filter(|it| it.is_spread && hazard.is_users_check());
-        let Some(schedule) = spread else { return outcome };
+        let on_several = finding
+            .plan
+            .schedule
+            .as_ref()
+            .filter(|it| it.has_own_instances && hazard.is_users_check());
+        let Some(schedule) = on_several else { return outcome };
         let count =
             if schedule.copies == 2 { "two".to_owned() } else { schedule.copies.to_string() };
         outcome.reason += &format!("; it needs {count} instances");

@@ -12,14 +12,15 @@
 //! | conflict, commute | two requests conflict if one may write what the other uses; otherwise they commute |
 //! | equivalent | two holds are equivalent if the leader's requests between them commute with those of the followers |
 //! | representative | the one hold that is played for several equivalent ones |
-//! | spread | a run in which each copy has an *instance* of the user's web server or worker to itself |
+//! | instance, layout | a web server or worker of the user's; whether the copies of a run share one, or each has its own |
 //! | control | a run in which the lock lets every copy in, to show that the checks can fail |
 //!
 //! Read the modules in this order: `serial` (what each command does alone), `points` (which holds there are),
 //! `reduction` (which of them are equivalent), `stages` (the order of the search), `play` (one schedule), `search`
-//! (the verdict), `rare` (requests of other paths), `instances` and `control`.
+//! (the verdict), `branches` (requests of other paths), `instances` and `control`.
 
 mod awaits;
+mod branches;
 mod control;
 mod execution;
 mod holds;
@@ -27,7 +28,6 @@ mod idle;
 mod instances;
 mod play;
 mod points;
-mod rare;
 mod reduction;
 mod repeatable;
 mod replay;
@@ -74,7 +74,7 @@ impl<P: Player> Campaign<'_, P> {
         });
         results.refusal = searched.err();
         // A result has room for one reason, and a weak check comes first.
-        if let Some(Err((reason, _))) = &search.spreading
+        if let Some(Err((reason, _))) = &search.scaling_out
             && results.outcomes.values().all(|outcome| outcome.reason != *reason)
         {
             search.coverage.notes.insert(reason.clone());
@@ -99,7 +99,7 @@ impl<P: Player> Search<'_, P> {
         if self.needs_control() {
             self.control(holds, options.harness.hazards());
         }
-        self.account_for_rare_requests(holds);
+        self.account_for_branch_requests(holds);
         for hazard in options.harness.hazards() {
             results.add([(hazard, self.outcome(hazard)?)]);
         }

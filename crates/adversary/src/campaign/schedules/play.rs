@@ -42,7 +42,7 @@ impl<P: Player> Search<'_, P> {
         if execution.void.is_none() {
             self.coverage.played += 1;
             self.played.push(execution.schedule.clone());
-            self.rare.note(&execution);
+            self.branches.note(&execution);
             self.coverage.servers.extend(schedule.call().map(|id| id.server.clone()));
         }
         execution
@@ -186,7 +186,8 @@ impl<P: Player> Search<'_, P> {
                 profile.locks[index].has_kept_copy_out |= is_copy_kept_out;
             }
         }
-        if let Some(text) = log.failure_of_instances.as_ref().filter(|_| self.spreading.is_some()) {
+        if let Some(text) = log.failure_of_instances.as_ref().filter(|_| self.scaling_out.is_some())
+        {
             let reason = format!("{:.300} ({schedule})", masked(text));
             self.partly_checked.push((None, (reason, ONLY_ONE)));
         }
@@ -197,14 +198,18 @@ impl<P: Player> Search<'_, P> {
     pub(super) fn has_played(&self, schedule: &Schedule) -> bool {
         let is_in_step = |it: &Schedule| it.admission == Admission::Lockstep;
         self.played.iter().any(|played| {
-            (played.leader, &played.rules, played.is_spread, is_in_step(played))
-                == (schedule.leader, &schedule.rules, self.is_spread, is_in_step(schedule))
+            (played.leader, &played.rules, played.has_own_instances, is_in_step(played))
+                == (schedule.leader, &schedule.rules, self.has_own_instances, is_in_step(schedule))
         })
     }
 
     /// A schedule with as many copies as the user's checks expect, on the instances of the present part of the search.
     fn as_played(&self, schedule: Schedule) -> Schedule {
-        Schedule { copies: self.profile.harness.copies(), is_spread: self.is_spread, ..schedule }
+        Schedule {
+            copies: self.profile.harness.copies(),
+            has_own_instances: self.has_own_instances,
+            ..schedule
+        }
     }
 
     /// The log of a run that only observes the leader or the user's idle server. No check judges it.

@@ -55,7 +55,7 @@ impl<P: Player> Search<'_, P> {
         if self.needs_control() {
             self.control(holds, checks);
         }
-        self.account_for_rare_requests(holds);
+        self.account_for_branch_requests(holds);
         for key @ (hazard, _) in not_reproduced {
             results.outcomes.insert(key, self.outcome(hazard)?);
         }
@@ -73,8 +73,8 @@ impl<P: Player> Search<'_, P> {
         if held_request.is_some_and(|id| !holds.is_sent(schedule.leader, id)) {
             return None;
         }
-        self.is_spread = false;
-        if schedule.is_spread && !self.spread(holds) {
+        self.has_own_instances = false;
+        if schedule.has_own_instances && !self.scale_out(holds) {
             return None;
         }
         let mut execution = self.play(&schedule);

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use leasehold_history::Severity;
 use leasehold_world::counted;
 
+use super::branches::BranchHolds;
 use super::execution::Execution;
 use super::instances::Turns;
-use super::rare::RareHolds;
 use crate::campaign::Campaign;
 use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::interrupted;
@@ -49,16 +49,16 @@ pub(super) struct Search<'a, P: Player> {
     /// For each baseline, the runs that it comes from.
     pub(super) solo_runs: [Vec<Vec<Entry>>; 2],
     /// The kinds of requests that the idle server has sent in a long time, once it has been watched for that long.
-    pub(super) rare_idle: Option<BTreeSet<String>>,
+    pub(super) timer_requests: Option<BTreeSet<String>>,
     /// The schedules whose runs have counted.
     pub(super) played: Vec<Schedule>,
-    pub(super) rare: RareHolds,
+    pub(super) branches: BranchHolds,
     /// For each leader: how the serial run on one instance went.
     pub(super) serial_runs: BTreeMap<usize, Turns>,
     /// Whether the next schedules give each copy an instance of its own.
-    pub(super) is_spread: bool,
+    pub(super) has_own_instances: bool,
     /// Whether that works, or else why not, once it has been tried.
-    pub(super) spreading: Option<Result<(), ReasonAndHint>>,
+    pub(super) scaling_out: Option<Result<(), ReasonAndHint>>,
     /// The locks, each with a leader, whose waiters need not be held again until they give up.
     pub(super) outlasted: BTreeSet<(usize, usize)>,
 }
@@ -79,12 +79,12 @@ impl<'a, P: Player> Search<'a, P> {
             has_shortened: false,
             never_rests: false,
             solo_runs: Default::default(),
-            rare_idle: None,
+            timer_requests: None,
             played: Vec::new(),
-            rare: RareHolds::default(),
+            branches: BranchHolds::default(),
             serial_runs: BTreeMap::new(),
-            is_spread: false,
-            spreading: None,
+            has_own_instances: false,
+            scaling_out: None,
             outlasted: BTreeSet::new(),
         }
     }

@@ -28,11 +28,11 @@ impl<P: Player> Search<'_, P> {
         disturbances: &[Disturbance],
         keys: &[String],
     ) {
-        self.is_spread = false;
+        self.has_own_instances = false;
         self.outlasted.clear();
         self.find_idle_requests();
         let mut passes = vec![self.play_stages(holds, disturbances, keys)];
-        if !self.is_over() && self.spread(holds) {
+        if !self.is_over() && self.scale_out(holds) {
             // A disturbance that loses a message lets the copies take turns, so their instances make no difference.
             let mut disturbances = disturbances.to_vec();
             disturbances.retain(|it| it.until() != Until::Lost);
@@ -83,7 +83,7 @@ impl<P: Player> Search<'_, P> {
             self.disturb(*disturbance, &explored, keys);
         }
         self.outlast_waiters(holds, &explored);
-        self.as_extension(|search| search.hold_rare_requests(holds));
+        self.as_extension(|search| search.hold_branch_requests(holds));
         Pass {
             have_copies_overlapped: executions
                 .iter()
@@ -96,7 +96,7 @@ impl<P: Player> Search<'_, P> {
 
     /// Whether lockstep can be played. Jobs that are queued at the same moment cannot be steered to different workers.
     pub(super) fn can_go_in_step(&self) -> bool {
-        !(self.is_spread && self.profile.harness.has_worker)
+        !(self.has_own_instances && self.profile.harness.has_queue())
     }
 
     /// Withholds a pass if the copies never ran at the same time, as behind a single web server with one thread: no race
@@ -108,18 +108,18 @@ impl<P: Player> Search<'_, P> {
         }
         let have_overlapped = passes.iter().any(|pass| pass.have_copies_overlapped);
         let shows_data = !self.profile.baselines[0].marks.calls.is_empty();
-        if !have_overlapped && harness.has_server {
+        if !have_overlapped && harness.has_instances() {
             // Without any server whose messages were held, the test is refused.
             self.coverage.servers.clear();
-            let task = if harness.has_worker { "job" } else { "request" };
-            let reason = format!("the {} handles one {task} at a time", harness.server_name());
+            let task = if harness.has_queue() { "job" } else { "request" };
+            let reason = format!("the {} handles one {task} at a time", harness.instance_name());
             let hint =
                 "let it handle two at a time, with two threads or workers and two connections";
             self.left_out.insert(0, (reason, hint));
         } else if !have_overlapped {
             let hint = "something other than Redis makes them take turns; let two run side by side";
             self.not_checked.push(("the copies never met".to_owned(), hint));
-        } else if harness.has_server
+        } else if harness.has_instances()
             && !shows_data
             && !passes.iter().any(|it| it.has_follower_acted)
         {
@@ -143,8 +143,8 @@ impl<P: Player> Search<'_, P> {
             return;
         };
         let schedule = &stuck.point.schedule;
-        let gap = if self.profile.harness.has_server && !schedule.is_spread {
-            let server = self.profile.harness.server_name();
+        let gap = if self.profile.harness.has_instances() && !schedule.has_own_instances {
+            let server = self.profile.harness.instance_name();
             let reason = format!(
                 "the other copy only waited within the {server} during a hold ({schedule})"
             );

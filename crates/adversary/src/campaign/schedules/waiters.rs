@@ -90,7 +90,7 @@ impl<P: Player> Search<'_, P> {
             if self.outlasted.contains(&(lock, leader)) {
                 continue;
             }
-            if self.profile.harness.has_server {
+            if self.profile.harness.has_instances() {
                 // A web server cannot be paused, so its timeouts run during the hold. Those of its queries tend to be
                 // longer than those of its requests to Redis, so the queries come first.
                 points.sort_by_key(|point| holds.call(point).server == REDIS);

@@ -10,11 +10,11 @@ use leasehold_history::words::key_name;
 
 use super::subjects::MAX_KEYS;
 use super::{Link, Subjects};
-use crate::Role;
 use crate::guesses::template::mask;
 use crate::log::{Access, Answer, Call, Events, KeyUse, Operation, REDIS, Request, SUBSCRIPTIONS};
 use crate::runtime::node::Verb;
 use crate::runtime::request::{Received, has_option, script_keys, signature, upper};
+use crate::{ProgramKind, Role};
 
 /// The commands that neither read nor write a key. Any other command counts as a request on data, even one that the
 /// server does not know.
@@ -85,7 +85,7 @@ impl Link {
     fn subscription_of_waiter(&self, received: &Received) -> Option<Call> {
         SUBSCRIPTIONS.contains(&&*received.verb).then_some(())?;
         let profile = self.proxy.profile.borrow();
-        profile.as_ref().filter(|it| !it.harness.has_server && !it.is_service())?;
+        profile.as_ref().filter(|it| it.harness.kind == ProgramKind::Job)?;
         let run = self.proxy.driver.run.borrow();
         let own = run.log.of_copy(run.number_of(self.proxy.id));
         let mut attempts =

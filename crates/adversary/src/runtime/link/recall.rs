@@ -1,4 +1,4 @@
-//! Takes back a command with which a worker is blocked at Redis, such as `BRPOP`, while its intake is closed. It would
+//! Takes back a command with which a worker is blocked at Redis, such as `BRPOP`, while that worker is suspended. It would
 //! otherwise get the job of another copy. The command is sent again later, so the worker sees only a slow network.
 
 use std::rc::Rc;
@@ -41,15 +41,15 @@ impl Recall {
         node: usize,
         upstream: &mut Upstream,
     ) -> Option<Recall> {
-        proxy.driver.intakes.get(proxy.id)?;
+        proxy.driver.suspensions.get(proxy.id)?;
         let Value::Int(id) = upstream.ask(&[b"CLIENT", b"ID"]).await.ok()? else { return None };
         Some(Recall { proxy: Rc::clone(proxy), node, client_id: id.to_string() })
     }
 
-    /// Takes back the command of the connection each time that the intake is closed, and sends it again when that opens.
-    pub(super) async fn follow_intake(self, wire: Rc<Wire>) {
-        let mut intake = self.proxy.driver.intakes[self.proxy.id].subscribe();
-        while intake.wait_for(|is_closed| *is_closed).await.is_ok() {
+    /// Takes back the command of the connection each time that its worker is suspended, and sends it again afterwards.
+    pub(super) async fn follow_suspension(self, wire: Rc<Wire>) {
+        let mut suspension = self.proxy.driver.suspensions[self.proxy.id].subscribe();
+        while suspension.wait_for(|is_suspended| *is_suspended).await.is_ok() {
             let under_way = UnderWay::begin(&self.proxy);
             // The server may not have read the command yet, and then has nothing to unblock.
             while wire.may_be_blocked() {
@@ -58,7 +58,7 @@ impl Recall {
                 self.proxy.driver.sleep_until(self.proxy.now() + MS).await;
             }
             drop(under_way);
-            drop(intake.wait_for(|is_closed| !*is_closed).await);
+            drop(suspension.wait_for(|is_suspended| !*is_suspended).await);
             wire.repeat_recalled();
         }
     }

@@ -179,7 +179,7 @@ impl Wire {
         let pairing = &mut *self.pairing.borrow_mut();
         pairing.sent(kind, (handling, number));
         while pairing.take_unanswered().is_some() {}
-        if !self.proxy.driver.intakes.is_empty() {
+        if !self.proxy.driver.suspensions.is_empty() {
             bytes.clone_into(&mut self.latest.borrow_mut());
         }
         self.server.send(bytes);
@@ -197,7 +197,7 @@ impl Wire {
     }
 
     fn receive(&self, bytes: &[u8]) {
-        if !self.proxy.driver.intakes.is_empty() && bytes.starts_with(UNBLOCKED) {
+        if !self.proxy.driver.suspensions.is_empty() && bytes.starts_with(UNBLOCKED) {
             return self.is_recalled.set(true);
         }
         // What the proxy cannot read, such as an error that is no UTF-8, is a reply all the same.

@@ -71,7 +71,7 @@ impl Faults {
     /// whole undisturbed run instead.
     fn end_of_leftover_work(&self, exit: Micros) -> Micros {
         let profile = &self.play.profile;
-        let longest_silence = if profile.harness.has_server {
+        let longest_silence = if profile.harness.has_instances() {
             profile.duration
         } else {
             PACES_AT_WORK * profile.work.pace
@@ -282,7 +282,7 @@ fn is_known_to_keep_waiting(play: &Play, step: Step) -> bool {
 /// to its first renewal if that is longer.
 fn time_for_copies(play: &Play) -> Micros {
     let lock = play.target();
-    let job = match play.profile.service_time {
+    let job = match play.profile.service_time() {
         Some(time) if lock.is_kept() => time.max(lock.interval.unwrap_or(0)),
         Some(_) | None => play.profile.duration - play.profile.lead,
     };
@@ -294,7 +294,7 @@ fn time_for_copies(play: &Play) -> Micros {
 /// the limit if no fault comes. Once it has `connected`, it therefore gets little more than an undisturbed run's time.
 fn time_to_begin(play: &Play, connected: Option<Micros>) -> Micros {
     let profile = &play.profile;
-    match (profile.service_time, connected) {
+    match (profile.service_time(), connected) {
         (Some(_), Some(at)) => at + profile.duration + 2 * profile.lead + 5 * SECOND,
         _ => 2 * profile.duration + 10 * profile.lead + 30 * SECOND,
     }

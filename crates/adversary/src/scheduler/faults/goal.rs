@@ -167,7 +167,7 @@ fn time_to_react(run: &Run<'_>) -> Micros {
 /// The value of `--for`, if the program is a service whose leases cannot be followed. Neither an exit nor a release
 /// then tells when a job ends, so a run can only go by time.
 fn time_of_opaque_service(run: &Run<'_>) -> Option<Micros> {
-    run.profile.service_time.filter(|_| run.lock.is_opaque)
+    run.profile.service_time().filter(|_| run.lock.is_opaque)
 }
 
 /// Whether a run with several copies can end because it has its finding: an overlap, or another violation that no

@@ -151,7 +151,7 @@ impl Scheduler for Faults {
             self.inject(copy, index, key, run);
         }
         let is_gone = run.copies[copy].exit.is_some_and(|exit| !exit.has_left_processes)
-            && !self.play.profile.harness.has_server;
+            && !self.play.profile.harness.has_instances();
         if let Some(end) = run.copies[copy].end().filter(|_| is_gone && self.is_alone()) {
             run.end(end);
         }

@@ -158,7 +158,8 @@ impl Copies {
         let profile = &self.play.profile;
         let limit =
             SLOWDOWN * self.longest_job().max(profile.duration) + profile.patience + SHUTDOWN;
-        let warms_up = self.schedule.is_spread && self.schedule.admission == Admission::Serial;
+        let warms_up =
+            self.schedule.has_own_instances && self.schedule.admission == Admission::Serial;
         if warms_up { SLOWDOWN * limit } else { limit }
     }
 
@@ -173,7 +174,7 @@ impl Copies {
             return true;
         }
         if let Some(exit) = state.exit {
-            return !self.harness().has_server
+            return !self.harness().has_instances()
                 || self.struck_by == Some(Disturbance::Crash)
                 || self.is_server_idle(copy, exit.at.max(since), run);
         }
@@ -189,7 +190,7 @@ impl Copies {
             if run.now() > shutdown + SHUTDOWN {
                 run.control(copy, Control::Kill);
             }
-        } else if let Some(time) = self.play.profile.service_time {
+        } else if let Some(time) = self.play.profile.service_time() {
             let connected = state.connected.unwrap_or(since + self.play.profile.lead);
             if run.now() > since.max(connected) + time {
                 run.shut_down(copy);
@@ -215,7 +216,7 @@ impl Copies {
             let removes_key = |it: &Request| it.key == lease.key && it.effect() == Effect::Removed;
             let is_released_elsewhere = || {
                 let mut since_grant = run.log.between(lease.from + 1, now).iter();
-                self.harness().steers_jobs()
+                self.harness().routes_jobs()
                     && since_grant.any(|it| it.event.request().is_some_and(removes_key))
             };
             is_held
@@ -237,7 +238,7 @@ impl Copies {
         let attempt = requests.rfind(|request| request.role() == Some(Role::Acquire));
         let has_failed = run.copies[copy].exit.is_some_and(|exit| exit.code != Some(0));
         let outlives_client =
-            self.play.profile.baseline(copy).tail > 0 || self.harness().has_worker && has_failed;
+            self.play.profile.baseline(copy).tail > 0 || self.harness().has_queue() && has_failed;
         outlives_client && attempt.is_some_and(Request::is_denied)
     }
 
@@ -266,7 +267,7 @@ impl Copies {
         if !self.await_end(latest, since, run) {
             // The first serial run sets no limit before the exit, since it does not know how long `--other` takes.
             let exit = run.copies[latest].exit.map(|exit| exit.at.max(since));
-            let is_timed = !self.schedule.rules.is_empty() || self.schedule.is_spread;
+            let is_timed = !self.schedule.rules.is_empty() || self.schedule.has_own_instances;
             let since = if is_timed { since } else { exit? };
             return (run.now() > since + self.time_limit()).then_some(End::CutOff);
         }
@@ -274,7 +275,7 @@ impl Copies {
         let struck_by = self.struck_by.take();
         if struck_by.is_some_and(|by| by.behaviour().prepare_restart(code, run)) {
             run.copies[latest].is_down =
-                self.harness().has_server && struck_by == Some(Disturbance::Crash);
+                self.harness().has_instances() && struck_by == Some(Disturbance::Crash);
             self.gates[latest].admitted = Some(run.now());
             run.copies[latest].shutdown = None;
             run.note(latest, Scheduling::Restarted);

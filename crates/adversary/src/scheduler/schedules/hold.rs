@@ -172,7 +172,7 @@ impl Hold {
         let Rule { copy: held, until, disturbance, .. } = self.rule;
         self.others_admitted = Some(run.now());
         disturbance.inspect(|it| it.behaviour().strike(held, &copies.schedule, run));
-        if until == Until::WaitersGiveUp && !copies.harness().has_server {
+        if until == Until::WaitersGiveUp && !copies.harness().has_instances() {
             copies.stop(held, run);
         }
         for copy in copies.all().filter(|copy| *copy != held) {
@@ -266,7 +266,8 @@ impl Hold {
     /// `await`. Only a hold until all copies wait asks for that, so for any other the answer is yes. The exit of a web
     /// server's client does not show it, since the server may go on.
     fn is_held_copy_done(&self, profile: &Profile, run: &RunState) -> bool {
-        let has_exited = run.copies[self.rule.copy].exit.is_some() && !profile.harness.has_server;
+        let has_exited =
+            run.copies[self.rule.copy].exit.is_some() && !profile.harness.has_instances();
         self.rule.until != Until::AllWait || has_exited || self.own.is_silent(profile, run)
     }
 

@@ -96,7 +96,8 @@ impl Lockstep {
     fn is_in_step(&self, play: &Play, message: &Message<'_>, call: &Call) -> bool {
         let keys = &play.profile.read_then_written;
         if play.is_checked() {
-            let is_heartbeat = play.profile.harness.is_spread && play.profile.is_idle(call);
+            let is_heartbeat =
+                play.profile.harness.has_own_instances() && play.profile.is_idle(call);
             (call.server == REDIS || self.rounds > 0) && !is_heartbeat
         } else if play.target().is_opaque {
             call.uses.iter().any(|used| keys.is_empty() || keys.contains(&mask(&used.key, '*')))
@@ -150,7 +151,7 @@ impl Lockstep {
     /// Ends the lockstep when a copy exits, or is denied the lock: the holder must not be slowed to the pace of a
     /// waiter's tries. The exit of a web server's client does not end it, since the server may go on.
     pub(super) fn see(&mut self, copies: &Copies, Entry { at, event, .. }: &Entry) {
-        let has_ended = matches!(event, Event::Exited(_)) && !copies.harness().has_server;
+        let has_ended = matches!(event, Event::Exited(_)) && !copies.harness().has_instances();
         let is_denied = self.rounds > 0 && event.request().is_some_and(Request::is_denied);
         if has_ended || is_denied {
             self.diverged.get_or_insert(*at);

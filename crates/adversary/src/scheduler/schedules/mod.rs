@@ -3,14 +3,14 @@
 //! invent one.
 //!
 //! `copies` lets the copies in and ends them, `hold` carries out one rule, and `waiting` tells when a copy waits.
-//! `intake` decides which worker gets a job. `lockstep` is the one order that no rules describe, and `survey`
+//! `routing` decides which worker gets a job. `lockstep` is the one order that no rules describe, and `survey`
 //! has a scheduler for runs that only observe.
 //! `campaign/schedules/mod.rs` defines the terms. Besides, a copy's *gate* keeps its requests back until it may run.
 
 mod copies;
 mod hold;
-mod intake;
 mod lockstep;
+mod routing;
 mod survey;
 mod waiting;
 
@@ -129,7 +129,8 @@ impl Interleaver {
         }
         run.wake_at(run.soon() + HEAD_START);
         let is_void = why == HoldEnd::TimeUp && self.copies.schedule.admission != Admission::Serial;
-        let server_must_finish = self.copies.harness().has_server && hold.others_admitted.is_some();
+        let server_must_finish =
+            self.copies.harness().has_instances() && hold.others_admitted.is_some();
         if is_void && !server_must_finish {
             run.end(End::CutOff);
         }
@@ -179,7 +180,7 @@ impl Scheduler for Interleaver {
             Admission::Gated if self.copies.harness().has_gates() => {}
             Admission::Gated | Admission::Late | Admission::Serial => self.admit_leader(run),
         }
-        self.steer_jobs(run);
+        self.route_jobs(run);
     }
 
     /// Lets the present phase decide on a request or reply. Messages that concern no data, such as logins, always pass.
@@ -195,9 +196,9 @@ impl Scheduler for Interleaver {
             Phase::Free(_) => Decision::Deliver,
         };
         self.advance(run);
-        self.steer_jobs(run);
+        self.route_jobs(run);
         let would_pass = matches!(decision, Decision::Deliver | Decision::Intercept);
-        would_pass.then(|| intake::keep_from_job(message, call, run)).flatten().unwrap_or(decision)
+        would_pass.then(|| routing::keep_from_job(message, call, run)).flatten().unwrap_or(decision)
     }
 
     fn logged(&mut self, entry: usize, run: &mut RunState) {
@@ -217,7 +218,7 @@ impl Scheduler for Interleaver {
 
     fn tick(&mut self, run: &mut RunState, may_analyse: bool) -> Option<End> {
         let end = self.tick_phase(run, may_analyse);
-        self.steer_jobs(run);
+        self.route_jobs(run);
         end
     }
 }

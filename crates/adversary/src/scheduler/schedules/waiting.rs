@@ -188,7 +188,7 @@ impl WaitDetector {
         // A worker's client that polls or blocks may only be waiting for a job that is stuck. Behind a web server's shared
         // proxy, such a request may be of another copy.
         let harness = &profile.harness;
-        let is_sender_known = !harness.has_server || !harness.has_worker && !harness.shares_proxy();
+        let is_sender_known = !harness.has_instances() || harness.request_shows_copy();
         let waits_for_redis = is_sender_known && (polls || self.blocks);
         let is_explained = is_blocked || self.is_queued || polls && waits_for_redis;
         let margin = if is_explained { QUIET } else { UNEXPLAINED };

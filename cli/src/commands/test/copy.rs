@@ -29,7 +29,7 @@ const IDLE: Duration = Duration::from_millis(200);
 /// How often the processes behind a launcher are looked at after SIGTERM.
 const POLL: Duration = Duration::from_millis(20);
 
-pub(super) struct Instance {
+pub(super) struct CopyProcess {
     /// Once it has been started.
     pub(super) job: Option<Job>,
     status: Option<ExitStatus>,
@@ -52,22 +52,22 @@ pub(super) enum Crash {
     Recover(oneshot::Sender<()>),
 }
 
-impl Instance {
+impl CopyProcess {
     pub(super) fn new(
         number: usize,
         command: Vec<OsString>,
         environment: Rc<Environment>,
         order: &Order,
         crashes: UnboundedSender<Crash>,
-    ) -> Result<Instance, Failure> {
+    ) -> Result<CopyProcess, Failure> {
         let terminal = Rc::new(Terminal::open().map_err(system("opening a pseudo-terminal"))?);
-        let server = if order.harness.is_spread { number } else { 0 };
+        let server = if order.harness.has_own_instances() { number } else { 0 };
         let log = order
             .is_checked()
             .then(|| environment.log_of(number))
             .transpose()
             .map_err(system("creating a temporary file"))?;
-        Ok(Instance {
+        Ok(CopyProcess {
             job: None,
             status: None,
             number,
@@ -118,7 +118,7 @@ impl Instance {
         mut handle: CopyHandle,
         starting: Sender<()>,
         may_idle: bool,
-    ) -> Instance {
+    ) -> CopyProcess {
         let output = Rc::new(Output {
             terminal: Rc::clone(&self.terminal),
             handle: RefCell::new(handle.for_output()),
