@@ -150,11 +150,14 @@ fn may_never_come(steps: &[Step]) -> bool {
     is_follow_up || repeats
 }
 
-/// What a replay that has hit must add to "clean", if one of its faults has met no request.
+/// What a replay that has hit must add to "clean", if one of its faults has met no request. That a program without a
+/// clean-up has none that could be late goes without saying.
 pub(super) fn unplayed_fault(run: &Run<'_>) -> Option<String> {
     let steps = &run.play.plan.steps;
     let is_unplayed =
         |index: &usize| run.log.fired(*index).is_none() && may_never_come(&steps[..=*index]);
-    let index = (0..steps.len()).find(is_unplayed).filter(|_| !run.play.is_cell)?;
+    let index = (0..steps.len())
+        .find(is_unplayed)
+        .filter(|it| !run.play.is_cell && steps[*it].role != Role::Cleanup)?;
     Some(format!("the program sent no request for `{}`", steps[index]))
 }
