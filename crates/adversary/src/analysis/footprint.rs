@@ -19,18 +19,17 @@ pub(crate) struct SentRequest {
     pub(crate) call: Call,
     /// The position of the later request that ends its transaction.
     pub(crate) committed_by: Option<usize>,
-    /// Whether both the `BEGIN` and the end of its transaction were seen. The request then has no effect before the
-    /// commit, which cannot overtake it. Without a `BEGIN`, it may have committed itself.
+    /// Whether the request is known to leave a transaction open whose end was seen. It then has no effect before the
+    /// commit, which cannot overtake it.
     pub(crate) is_in_explicit_transaction: bool,
 }
 
 /// The requests among these entries, each with the data that it may really touch: the start of an SQL transaction also
-/// reads what later statements use, and its commit writes what they wrote. MySQL needs no `BEGIN`, so all statements
-/// since a connection's last commit count as one transaction. One that never ends counts only if it has a `BEGIN`.
+/// reads what later statements use, and its commit writes what they wrote. A transaction that never ends counts
+/// only if it is known to be open.
 pub(crate) fn sent_requests(entries: &[Entry]) -> Vec<SentRequest> {
     let mut all: Vec<SentRequest> = Vec::new();
-    // For each connection of each copy: the positions of its requests since its last BEGIN or COMMIT.
-    let mut transactions: BTreeMap<(usize, u32), Vec<usize>> = BTreeMap::new();
+    let mut transactions: BTreeMap<(usize, u32), Transaction> = BTreeMap::new();
     for (entry, Entry { at, copy, event }) in entries.iter().enumerate() {
         let Some(call) = event.call() else { continue };
         let position = all.len();
@@ -41,66 +40,84 @@ pub(crate) fn sent_requests(entries: &[Entry]) -> Vec<SentRequest> {
             committed_by: None,
             is_in_explicit_transaction: false,
         });
-        if call.server == REDIS {
-            continue;
-        }
-        let transaction = transactions.entry((*copy, call.connection)).or_default();
-        if call.access.ends_transaction {
-            transaction.push(position);
-            apply_transaction(&mut all, transaction);
-            transaction.clear();
-        }
-        // One request may both end a transaction and open the next.
-        if call.access.opens_transaction {
-            *transaction = vec![position];
-        } else if !call.access.ends_transaction {
-            transaction.push(position);
+        if call.server != REDIS {
+            transactions.entry((*copy, call.connection)).or_default().add(&mut all, position);
         }
     }
-    for unfinished in transactions.values() {
-        if unfinished.first().is_some_and(|first| all[*first].call.access.opens_transaction) {
-            apply_transaction(&mut all, unfinished);
-        }
+    for unfinished in transactions.values().filter(|it| it.is_open()) {
+        unfinished.apply(&mut all, false);
     }
     all
 }
 
-/// Adds the effects of the transaction at these `positions` to the requests at which they happen. In `BEGIN; SELECT a;
-/// SELECT b; UPDATE c; COMMIT`, the first `SELECT` may take a snapshot, so it also reads `b` and `c`. Others see the
-/// update only at the `COMMIT`, so that writes `c`.
-fn apply_transaction(all: &mut [SentRequest], positions: &[usize]) {
-    let Some((&last, earlier)) = positions.split_last() else { return };
-    let mut whole = Access::nothing();
-    positions.iter().for_each(|position| whole.join(&all[*position].call.access));
-    let has_begin = all[positions[0]].call.access.opens_transaction;
-    let has_commit = all[last].call.access.ends_transaction;
-    for &position in earlier {
-        all[position].committed_by = has_commit.then_some(last);
-        all[position].is_in_explicit_transaction = has_begin && has_commit;
+/// The requests of one connection whose writes may not have been committed: the position of each, and whether a
+/// transaction is known to be open after it. The server's reply tells that, or else a `BEGIN`. MySQL needs none, so a
+/// statement without either may have committed itself, or be committed later.
+#[derive(Default)]
+struct Transaction(Vec<(usize, bool)>);
+
+impl Transaction {
+    fn is_open(&self) -> bool {
+        self.0.last().is_some_and(|(_, is_open)| *is_open)
     }
-    add_snapshot_reads(all, earlier, &whole);
-    if has_commit {
-        whole.subjects.retain(|_, is_write| *is_write);
-        let commit = &mut all[last].call.access;
-        commit.is_known = whole.is_known;
-        commit.subjects.append(&mut whole.subjects);
+
+    /// Follows the connection's next request.
+    fn add(&mut self, all: &mut [SentRequest], position: usize) {
+        let call = &all[position].call;
+        let Access { opens_transaction: opens, ends_transaction: ends, .. } = call.access;
+        let by_text = if opens || ends { Some(opens) } else { self.is_open().then_some(true) };
+        let is_open = call.leaves_transaction_open.or(by_text);
+        // A `BEGIN` within a transaction commits in MySQL, and does nothing in PostgreSQL. Both reply alike.
+        let may_commit = is_open == Some(false) || ends || opens && !self.0.is_empty();
+        let begins_anew = opens && (ends || !self.is_open());
+        self.0.push((position, is_open == Some(true)));
+        if may_commit {
+            self.apply(all, true);
+        }
+        if is_open == Some(false) {
+            self.0.clear();
+        } else if begins_anew {
+            self.0 = vec![(position, true)];
+        }
+    }
+
+    /// Adds the effects of the transaction to the requests at which they happen. In `BEGIN; SELECT a; SELECT b; UPDATE c;
+    /// COMMIT`, the first `SELECT` may take a snapshot, so it also reads `b` and `c`. Others see the update only at the
+    /// `COMMIT`, so that writes `c`.
+    fn apply(&self, all: &mut [SentRequest], has_commit: bool) {
+        let Some((&(last, _), earlier)) = self.0.split_last() else { return };
+        let mut whole = Access::nothing();
+        self.0.iter().for_each(|(position, _)| whole.join(&all[*position].call.access));
+        add_snapshot_reads(
+            all,
+            &Vec::from_iter(earlier.iter().map(|(position, _)| *position)),
+            &whole,
+        );
+        if has_commit {
+            for &(position, is_open) in earlier {
+                all[position].committed_by = Some(last);
+                all[position].is_in_explicit_transaction = is_open;
+            }
+            whole.subjects.retain(|_, is_write| *is_write);
+            let commit = &mut all[last].call.access;
+            commit.is_known = whole.is_known;
+            commit.subjects.append(&mut whole.subjects);
+        }
     }
 }
 
 /// Lets each of the `statements` that may take the snapshot of a transaction read all that the `whole` transaction
 /// uses. We do not know which statement takes it, except that it is not a bare `BEGIN`, and at the latest the first
-/// that only reads tables.
+/// that only reads tables. A further `BEGIN` may start anew.
 fn add_snapshot_reads(all: &mut [SentRequest], statements: &[usize], whole: &Access) {
+    let mut has_snapshot = false;
     for &position in statements {
         let access = &mut all[position].call.access;
+        has_snapshot &= !access.opens_transaction && !access.ends_transaction;
         let is_bare_begin = access.opens_transaction && access.is_nothing();
-        if is_bare_begin {
-            continue;
-        }
-        let only_reads_tables = !access.subjects.is_empty() && !access.may_write();
-        whole.subjects.keys().for_each(|subject| access.add(subject, false));
-        if only_reads_tables {
-            break;
+        if !is_bare_begin && !has_snapshot {
+            has_snapshot = !access.subjects.is_empty() && !access.may_write();
+            whole.subjects.keys().for_each(|subject| access.add(subject, false));
         }
     }
 }
@@ -144,15 +161,16 @@ mod tests {
     use crate::log::{Access, Call, Event, Log};
 
     /// The requests for a list of statements, each of which is `begin`, `commit` or a table. A table with `!` is
-    /// written.
+    /// written. After `+` the server has said that a transaction is open, and after `-` that none is.
     fn sent(statements: &str) -> Vec<super::SentRequest> {
         let log = Log::of(statements.split(", ").map(|word| {
-            let access = match word {
+            let leaves_transaction_open = word.contains(['+', '-']).then(|| word.contains('+'));
+            let access = match word.trim_end_matches(['+', '-']) {
                 "begin" => Access { opens_transaction: true, ..Access::nothing() },
                 "commit" => Access { ends_transaction: true, ..Access::nothing() },
                 table => Access::to(table.trim_end_matches('!'), table.ends_with('!')),
             };
-            (0, Event::Call(Box::new(Call { access, ..Call::default() })))
+            (0, Event::Call(Box::new(Call { access, leaves_transaction_open, ..Call::default() })))
         }));
         super::sent_requests(&log.entries)
     }
@@ -171,6 +189,13 @@ mod tests {
         assert_eq!(accesses("x, begin, a, b, c!, commit, y"), "x, , abc, b, c!, c!, y");
         assert_eq!(accesses("c!, a, b, commit, x, y"), "abc!, abc, b, c!, x, y");
         assert_eq!(accesses("begin, a, b"), ", ab, b");
+    }
+
+    #[test]
+    fn the_replies_say_where_a_transaction_ends() {
+        assert_eq!(accesses("begin+, a!+, begin+, commit-"), ", a!, a!, a!");
+        assert_eq!(accesses("a!-, b!+, c!-, commit-"), "a!, b!c, b!c!, ");
+        assert_eq!(accesses("a+, b+"), "ab, b");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Access, Key};
+use super::{Access, Key, Micros};
 use crate::Role;
 
 /// The name of all private servers.
@@ -34,6 +34,12 @@ pub struct Call {
     pub blocks: bool,
     /// Only followed at the servers of `--via`.
     pub answer: Answer,
+    /// How long the client has waited for a server of `--via`. `None` if it still waits, or has left without the answer.
+    #[serde(default)]
+    pub latency: Option<Micros>,
+    /// Whether a transaction is open after the request, if the database has said so in its reply.
+    #[serde(default)]
+    pub leaves_transaction_open: Option<bool>,
 }
 
 impl Call {

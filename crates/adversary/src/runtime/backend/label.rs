@@ -127,6 +127,15 @@ impl Labeller {
         // WebSocket or HTTP/2 follows.
         self.is_http &= !bytes.starts_with(b"HTTP/1.1 101");
         self.mysql.iter_mut().for_each(|mysql| mysql.answer(bytes));
+        self.postgres.iter_mut().for_each(|postgres| postgres.replies.read(bytes));
+    }
+
+    /// Whether a transaction is open after the last request, once the database has said so.
+    pub(super) fn is_transaction_open(&self) -> Option<bool> {
+        self.postgres.as_ref().map_or_else(
+            || self.mysql.as_ref()?.is_transaction_open(),
+            Postgres::is_transaction_open,
+        )
     }
 
     /// Each TLS record with data is a request. The one after a change of cipher ends the handshake.

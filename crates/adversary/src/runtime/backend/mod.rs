@@ -60,6 +60,7 @@ pub(super) async fn listen(proxy: &Rc<Proxy>, backend: &Backend) -> io::Result<u
                 id,
                 labeller: RefCell::default(),
                 pending: RefCell::default(),
+                latest: Cell::new(None),
                 intercepted: Cell::new(None),
                 has_hung_up: Cell::new(false),
             };
@@ -76,6 +77,8 @@ struct Connection {
     labeller: RefCell<Labeller>,
     /// The entries of the requests that the server has not begun to answer.
     pending: RefCell<Vec<usize>>,
+    /// The entry of the last request, unless the client has since sent something that is not logged.
+    latest: Cell<Option<usize>>,
     /// The request whose reply the scheduler wants to see.
     intercepted: Cell<Option<Call>>,
     has_hung_up: Cell<bool>,
@@ -92,7 +95,7 @@ impl Connection {
             self.replies(from_server, to_client)
         );
         // A client that leaves the server's alert unread resets its connection.
-        self.settle(if self.is_encrypted() { Answer::Unwanted } else { Answer::Given });
+        self.settle(false);
         result.map(drop)
     }
 
@@ -115,11 +118,13 @@ impl Connection {
                     let piece = self.labeller.borrow_mut().next(&bytes, self.may_continue(sent));
                     let Some(piece) = piece else { break };
                     missing = piece.length;
+                    self.latest.set(None);
                     if let Some(label) = piece.label.filter(|_| self.proxy.logs_calls.get()) {
                         self.admit(label, piece.access, &client, &mut bytes).await?;
                     } else {
                         self.extend_last_request(&piece.access);
                     }
+                    self.latest.set(self.pending.borrow().last().copied());
                 }
                 let length = missing.min(bytes.len());
                 server.write_all(&bytes[..length]).await?;
@@ -132,7 +137,7 @@ impl Connection {
         self.has_hung_up.set(true);
         // Any other client may only have closed its half, and still wait.
         if self.is_encrypted() {
-            self.settle(Answer::Unwanted);
+            self.settle(false);
         }
         server.shutdown().await
     }
@@ -148,10 +153,22 @@ impl Connection {
     }
 
     fn extend_last_request(&self, access: &Access) {
-        let entries = &mut self.proxy.driver.run.borrow_mut().log.entries;
-        let last = self.pending.borrow().last().and_then(|index| entries.get_mut(*index));
-        if let Some(Entry { event: Event::Call(call), .. }) = last {
-            call.access.join(access);
+        self.amend(self.pending.borrow().last().copied(), |call, _| call.access.join(access));
+    }
+
+    fn note_transaction(&self) {
+        let is_open = self.labeller.borrow().is_transaction_open();
+        self.amend(self.latest.get(), |call, _| call.leaves_transaction_open = is_open);
+    }
+
+    /// Changes a request of this connection in the log, given its age. Another run may have begun since it was logged.
+    fn amend(&self, entry: Option<usize>, change: impl FnOnce(&mut Call, Micros)) {
+        let run = &mut *self.proxy.driver.run.borrow_mut();
+        if let Some(Entry { at, copy, event: Event::Call(call) }) =
+            entry.and_then(|index| run.log.entries.get_mut(index))
+            && (run.copies[*copy].id, call.connection) == (self.proxy.id, self.id)
+        {
+            change(call, self.proxy.now() - *at);
         }
     }
 
@@ -225,7 +242,8 @@ impl Connection {
             self.labeller.borrow_mut().answer(&bytes);
             // Whether an alert comes before the client has left is chance, and must not make a goodbye a request.
             if !is_tls_alert(&bytes) {
-                self.settle(Answer::Given);
+                self.settle(true);
+                self.note_transaction();
                 if let Some(call) = self.intercepted.take() {
                     self.ask(Point::Reply, &call, || self.has_hung_up.get()).await?;
                 }
@@ -236,15 +254,17 @@ impl Connection {
         client.shutdown().await
     }
 
-    /// Only the last request can be a goodbye.
-    fn settle(&self, mut answer: Answer) {
-        let entries = &mut self.proxy.driver.run.borrow_mut().log.entries;
-        for index in self.pending.take().into_iter().rev() {
-            if let Some(Entry { event: Event::Call(call), .. }) = entries.get_mut(index)
-                && call.answer == Answer::Pending
-            {
+    /// The pending requests are answered, or else their connection has ended. Only the last can be a goodbye. A client
+    /// that leaves at once has not waited for anything.
+    fn settle(&self, are_answered: bool) {
+        let mut answer =
+            if !are_answered && self.is_encrypted() { Answer::Unwanted } else { Answer::Given };
+        for entry in self.pending.take().into_iter().rev() {
+            self.amend(Some(entry), |call, age| {
                 call.answer = std::mem::take(&mut answer);
-            }
+                call.latency =
+                    (are_answered || call.answer == Answer::Unwanted && age < PAUSE).then_some(age);
+            });
         }
     }
 }

@@ -12,10 +12,12 @@ const COMPRESSION: u32 = 1 << 5 | 1 << 26;
 const TLS: u32 = 1 << 11;
 /// A packet of this length goes on in the next.
 const FULL_PACKET: usize = 0xff_ffff;
-/// So many bytes of a server's packet are read: enough for the reply to a `PREPARE`.
-const REPLY_START: usize = 10;
+/// So many bytes of a server's packet are read: enough for the reply to a `PREPARE`, and for the status of an OK.
+const REPLY_START: usize = 20;
 /// The flag in a server's status that announces another result.
 const MORE_RESULTS: u8 = 1 << 3;
+/// The flag in a server's status for an open transaction.
+const IN_TRANSACTION: u8 = 1;
 
 pub(super) struct MySql {
     /// `None` once we cannot tell which command a reply belongs to. Prepared statements are then unreadable.
@@ -81,6 +83,12 @@ impl MySql {
         self.replies.as_ref()?.statements.get(&u32::from_le_bytes(*bytes.first_chunk()?))
     }
 
+    /// `None` unless the reply to the last command has ended with a status, which an error lacks.
+    pub(super) fn is_transaction_open(&self) -> Option<bool> {
+        let status = self.replies.as_ref().filter(|it| it.unanswered.is_empty())?.status?;
+        (status & MORE_RESULTS == 0).then_some(status & IN_TRANSACTION != 0)
+    }
+
     /// The server has sent these bytes.
     pub(super) fn answer(&mut self, bytes: &[u8]) {
         self.replies.take_if(|replies| replies.read(bytes).is_none());
@@ -102,6 +110,19 @@ struct Replies {
     /// Whether the last packet had the number 0. The next one has 1, whether it begins a reply or not.
     has_wrapped: bool,
     progress: Progress,
+    /// The first byte of the server's status, if the last packet had that.
+    status: Option<u8>,
+}
+
+/// The bytes after an integer of variable length.
+fn after_integer(bytes: &[u8]) -> Option<&[u8]> {
+    let length = match bytes.first()? {
+        0xfc => 3,
+        0xfd => 4,
+        0xfe => 9,
+        _ => 1,
+    };
+    bytes.get(length..)
 }
 
 /// How far the latest reply has come. That only matters after 256 packets, when the sequence numbers wrap.
@@ -152,17 +173,26 @@ impl Replies {
             [0xfe | 0xff, ..] => Progress::AfterResult,
             _ => Progress::InResult,
         };
+        let is_preparation = matches!(self.unanswered.front(), Some(Some(_)));
+        self.status = match payload {
+            // An OK first has the number of changed rows, and the last ID.
+            [0, rest @ ..] if is_first && !is_preparation => {
+                after_integer(rest).and_then(after_integer).and_then(<[u8]>::first).copied()
+            }
+            [0xfe, _, _, status, ..] if self.progress == Progress::AfterResult => Some(*status),
+            _ => None,
+        };
         if is_first { self.begin_reply(payload) } else { Some(()) }
     }
 
     fn begin_reply(&mut self, payload: &[u8]) -> Option<()> {
         match (self.unanswered.pop_front()?, payload) {
             (None, _) | (_, [0xff, ..]) => {}
-            (Some(statement), [0, number @ .., _, _, _, _, 0]) => {
+            (Some(statement), &[0, a, b, c, d, _, _, _, _, 0, ..]) => {
                 if self.statements.len() >= MOST_STATEMENTS {
                     self.statements.clear();
                 }
-                self.statements.insert(u32::from_le_bytes(number.try_into().ok()?), statement);
+                self.statements.insert(u32::from_le_bytes([a, b, c, d]), statement);
             }
             (Some(_), _) => return None,
         }

@@ -22,6 +22,44 @@ pub(super) struct Postgres {
     awaits_sync: bool,
     /// Whether an earlier request has executed such a statement.
     has_inherited_work: bool,
+    pub(super) replies: Replies,
+}
+
+/// Finds each `ReadyForQuery` of the server, which says whether a transaction is open.
+#[derive(Default)]
+pub(super) struct Replies {
+    /// Whether the client has begun its login. The answer to a wish for encryption is a single byte, and no message.
+    has_begun: bool,
+    /// How many are still to come: one for the login, and one for each Query, Sync and function call.
+    owed: usize,
+    is_transaction_open: Option<bool>,
+    /// The start of the current message, until enough of it has come, and then how many of its bytes are left.
+    start: Vec<u8>,
+    missing: usize,
+}
+
+impl Replies {
+    pub(super) fn read(&mut self, mut bytes: &[u8]) {
+        while self.has_begun {
+            let skipped = self.missing.min(bytes.len());
+            self.missing -= skipped;
+            let Some((&byte, rest)) = bytes[skipped..].split_first() else { return };
+            bytes = rest;
+            self.start.push(byte);
+            match self.start[..] {
+                [b'Z', _, _, _, _, status] => {
+                    self.owed = self.owed.saturating_sub(1);
+                    self.is_transaction_open = Some(status != b'I');
+                }
+                [kind, a, b, c, d] if kind != b'Z' => {
+                    self.missing =
+                        (u32::from_be_bytes([a, b, c, d]) as usize).saturating_sub(HEADER - 1);
+                }
+                _ => continue,
+            }
+            self.start.clear();
+        }
+    }
 }
 
 /// Version 3 of the protocol, or the wish for encryption or cancellation.
@@ -73,6 +111,9 @@ impl Postgres {
         if bytes.first() == Some(&0) {
             let &[length @ .., _, _, _, _] = bytes.first_chunk::<8>()?;
             let length = (u32::from_be_bytes(length) as usize).max(8);
+            if matches!(bytes, [_, _, _, _, 0, 3, ..]) {
+                self.replies = Replies { has_begun: true, owed: 1, ..Replies::default() };
+            }
             // With GSSAPI encryption, all messages lack a type.
             return Some(Piece::new(length, (!is_start(bytes)).then(Label::default)));
         }
@@ -86,6 +127,7 @@ impl Postgres {
             && let Some(message) = Message::first_of(rest)
         {
             length += message.length;
+            self.replies.owed += usize::from(b"QSF".contains(&message.kind));
             // A password and a goodbye are no requests.
             if b"pX".contains(&message.kind) {
                 continue;
@@ -98,6 +140,11 @@ impl Postgres {
             }
         }
         (length > 0).then(|| Piece::new(length, request))
+    }
+
+    /// `None` until the server has answered all that the client has sent.
+    pub(super) fn is_transaction_open(&self) -> Option<bool> {
+        self.replies.is_transaction_open.filter(|_| self.replies.owed == 0 && !self.awaits_sync)
     }
 
     /// Whether a message acts only on the statements of the current request.

@@ -11,7 +11,7 @@ use leasehold_history::words::key_name;
 use super::subjects::MAX_KEYS;
 use super::{Link, Subjects};
 use crate::guesses::template::mask;
-use crate::log::{Access, Answer, Call, Events, KeyUse, Operation, REDIS, Request, SUBSCRIPTIONS};
+use crate::log::{Access, Call, Events, KeyUse, Operation, REDIS, Request, SUBSCRIPTIONS};
 use crate::runtime::node::Verb;
 use crate::runtime::request::{Received, has_option, script_keys, signature, upper};
 use crate::{ProgramKind, Role};
@@ -76,7 +76,7 @@ impl Link {
             access: self.data_access(received, subjects).await?,
             connection: self.id,
             blocks,
-            answer: Answer::Given,
+            ..Call::default()
         }))
     }
 

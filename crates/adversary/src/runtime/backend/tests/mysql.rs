@@ -177,3 +177,29 @@ fn mariadb_executes_the_statement_that_was_paired_with_its_number() {
     });
     result.unwrap();
 }
+
+#[test]
+#[ignore = "needs other programs"]
+fn mariadb_says_whether_a_transaction_is_open() {
+    let Some(server) = MariaDb::start() else { return };
+    server.connect(USUAL).0.query("create database shop; create table shop.a (x int)").unwrap();
+    let statements = "begin|commit|commit and chain|set autocommit = [01]|truncate shop\\.a\
+        |(insert into shop\\.a )?select seq from shop\\.seq_1_to_(1|300)";
+    let cases = (prop::collection::vec(statements, 1..6), any::<bool>(), 1..40_usize);
+    let result = runner(60).run(&cases, |(texts, has_eof, size)| {
+        let (client, mut labeller) =
+            server.connect(if has_eof { USUAL } else { USUAL | DEPRECATE_EOF });
+        for text in texts {
+            labeller.next(&packet(format!("\x03{text}").as_bytes()), false);
+            prop_assert_eq!(labeller.is_transaction_open(), None);
+            client.query(&text).unwrap().concat().chunks(size).for_each(|it| labeller.answer(it));
+            let rows = client.query("select @@in_transaction").unwrap();
+            prop_assert_eq!(
+                labeller.is_transaction_open(),
+                Some(rows[rows.len() - 2].ends_with(b"1"))
+            );
+        }
+        Ok(())
+    });
+    result.unwrap();
+}

@@ -18,6 +18,10 @@ struct Client(UnixStream);
 impl Client {
     /// Sends messages that end with a Query or a Sync. Returns the first column of each row, or `None` after an error.
     fn send(&self, bytes: &[u8]) -> Option<Vec<String>> {
+        self.send_and_show(bytes, |_| ())
+    }
+
+    fn send_and_show(&self, bytes: &[u8], mut show: impl FnMut(&[u8])) -> Option<Vec<String>> {
         (&self.0).write_all(bytes).unwrap();
         let mut rows = Vec::new();
         let mut has_failed = false;
@@ -27,6 +31,7 @@ impl Client {
             let [kind, length @ ..] = header;
             let mut body = vec![0; u32::from_be_bytes(length) as usize - 4];
             (&self.0).read_exact(&mut body).unwrap();
+            show(&[&header[..], &body].concat());
             match kind {
                 b'D' => {
                     rows.extend(body.get(6..).map(|it| String::from_utf8_lossy(it).into_owned()))
@@ -113,6 +118,34 @@ fn postgresql_uses_only_the_tables_that_were_read_from_its_messages() {
                     );
                 }
             }
+            Ok(())
+        });
+    result.unwrap();
+}
+
+#[test]
+#[ignore = "needs other programs"]
+fn postgresql_says_whether_a_transaction_is_open() {
+    let Some(server) = Postgres::start() else { return };
+    let statements =
+        "begin|commit|rollback|commit and chain|nonsense|select 'Z'|begin; commit|savepoint a";
+    let result =
+        runner(30).run(&(prop::collection::vec(statements, 1..6), 1..40_usize), |(texts, size)| {
+            let client = Client(UnixStream::connect(server.socket()).unwrap());
+            let mut labeller = Labeller::default();
+            let queries = texts.iter().map(|text| message(b'Q', &format!("{text}\0")));
+            for bytes in [LOGIN.to_vec()].into_iter().chain(queries) {
+                labeller.next(&bytes, false);
+                prop_assert_eq!(labeller.is_transaction_open(), None);
+                client.send_and_show(&bytes, |reply| {
+                    reply.chunks(size).for_each(|it| labeller.answer(it))
+                });
+            }
+            // This statement fails only outside a transaction.
+            prop_assert_eq!(
+                labeller.is_transaction_open(),
+                Some(client.query("rollback and chain").is_some())
+            );
             Ok(())
         });
     result.unwrap();
