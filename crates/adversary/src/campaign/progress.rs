@@ -90,10 +90,10 @@ struct State {
     announced: BTreeSet<Hazard>,
     /// The locks whose imitated rival is known to keep the program out.
     real_rivals: BTreeSet<usize>,
-    /// Whether a pause has shown that no real successor stops a late holder, as it would with fencing tokens.
-    is_unfenced: bool,
-    /// The findings that have recurred. One that rests on an imitated rival has the index of its lock in the key.
-    found: BTreeMap<(Hazard, Option<usize>), Finding>,
+    /// The locks at which a pause has shown that no real successor stops a late holder, as it would with fencing tokens.
+    unfenced: BTreeSet<usize>,
+    /// The findings that have recurred, by their hazard, their lock, and whether they rest on an imitated rival.
+    found: BTreeMap<(Hazard, usize, bool), Finding>,
 }
 
 impl<'a, P: Player> News<'a, P> {
@@ -102,12 +102,12 @@ impl<'a, P: Player> News<'a, P> {
     }
 
     /// Takes in the runs of a scenario that has ended, or with `None` the undisturbed runs, and announces the findings
-    /// that have recurred at a confirmed lock. Work after a lost lease must wait until a pause, at any lock, has ruled
+    /// that have recurred at a confirmed lock. Work after a lost lease must wait until a pause at that lock has ruled
     /// out fencing. A finding against an imitated rival must wait until that rival is known to keep the program out.
     pub(super) fn tell(&self, scenario: Option<&Scenario>, tally: &Tally) {
-        let State { announced, real_rivals, is_unfenced, found } = &mut *locked(&self.state);
+        let State { announced, real_rivals, unfenced, found } = &mut *locked(&self.state);
         if let Some(scenario) = scenario.filter(|it| !it.tests_recovery()) {
-            *is_unfenced |= self.rules_out_fencing(scenario, tally);
+            unfenced.extend(self.rules_out_fencing(scenario, tally).then_some(scenario.lock));
             // The scenario for this hazard is the one in which a rival has the lock from the start.
             if scenario.aims_at(Hazard::RetriesWithoutPause) && !tally.has_passed_rival {
                 real_rivals.insert(scenario.lock);
@@ -115,13 +115,13 @@ impl<'a, P: Player> News<'a, P> {
         }
         for (hazard, (finding, count)) in &tally.seen {
             if *count > 1 && self.profile.locks[finding.lock].is_confirmed() {
-                let rival = rests_on_rival(&finding.plan, *hazard).then_some(finding.lock);
-                found.insert((*hazard, rival), finding.clone());
+                let has_rival = rests_on_rival(&finding.plan, *hazard);
+                found.insert((*hazard, finding.lock, has_rival), finding.clone());
             }
         }
-        for ((hazard, rival), finding) in &*found {
-            let may_be_fenced = !*is_unfenced && may_be_fenced(*hazard, finding);
-            let may_be_poor_rival = rival.is_some_and(|lock| !real_rivals.contains(&lock));
+        for ((hazard, lock, has_rival), finding) in &*found {
+            let may_be_fenced = !unfenced.contains(lock) && may_be_fenced(*hazard, finding);
+            let may_be_poor_rival = *has_rival && !real_rivals.contains(lock);
             if !may_be_fenced && !may_be_poor_rival && announced.insert(*hazard) {
                 self.campaign.announce(*hazard, finding);
             }
@@ -137,5 +137,41 @@ impl<'a, P: Player> News<'a, P> {
         let looks_fenced = if plan.others > 0 { !has_worked_late } else { has_worked_late };
         let can_have_successor = self.profile.locks[scenario.lock].exclusion == Exclusion::Excluded;
         plan.has(Fault::Pause) && !(looks_fenced && can_have_successor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::profile::Source;
+    use crate::simulation::Program;
+    use crate::{Lock, Plan, Role, Step, Timeline};
+
+    #[test]
+    fn a_lock_without_fencing_does_not_end_the_test_at_the_late_work_under_another() {
+        let program = Program::new("").with(|it| it.options.fails_fast = true);
+        let campaign = Campaign::new(&program, &program.options);
+        let lock =
+            Lock { source: Source::Named, exclusion: Exclusion::Excluded, ..Lock::default() };
+        let profile = Profile { locks: vec![lock; 2], ..Profile::default() };
+        let pause = Plan::alone(0, &[Step::first(Fault::Pause, Role::Work)]);
+        let finding = Finding {
+            lock: 1,
+            plan: pause.clone(),
+            text: String::new(),
+            timeline: Timeline::default(),
+            remedy: String::new(),
+            severity: Severity::Error,
+            is_allowed: false,
+            has_stored_key: false,
+        };
+        let mut late = Tally::default();
+        late.seen.insert(Hazard::WorksAfterPause, (finding, 2));
+        let news = News::new(&campaign, &profile);
+        news.tell(Some(&Scenario::optional(0, pause.clone())), &Tally::default());
+        news.tell(Some(&Scenario::optional(1, pause.clone())), &late);
+        assert!(!campaign.runner.is_stopped());
+        news.tell(Some(&Scenario::optional(1, Plan { others: 1, ..pause })), &late);
+        assert!(campaign.runner.is_stopped());
     }
 }
