@@ -235,10 +235,23 @@ fn cause(run: &Run<'_>, stretch: &Stretch<'_>, until: Micros) -> Option<Reason> 
         // No fault explains the overlap, so only the copy's lease can.
         _ if !run.knows_leases() => return None,
         _ if has_released => return Some(Reason::Released),
+        (None, _) if has_lease_expired_unused(run, until) => Hazard::StartsAfterExpiry,
         (None, _) => Hazard::WorksAfterDenial,
         (Some(_), _) => Hazard::WorksAfterExpiry,
     };
     Some(Reason::Other(hazard))
+}
+
+/// Whether a lease of the first copy has expired without any work, before any fault and before this time. If the sender
+/// of a job takes its lock, that job is still in the queue, and any copy may start it without having been denied.
+fn has_lease_expired_unused(run: &Run<'_>, until: Micros) -> bool {
+    let until = run.log.fired(0).map_or(until, |(at, _)| at.min(until));
+    let mut leases = run.first().ledger.leases.iter().enumerate();
+    leases.any(|(index, lease)| {
+        lease.lock == run.play.lock
+            && lease.has_expired(until)
+            && run.first().steps_of(index).next().is_none()
+    })
 }
 
 /// Whether a run of several copies, in which all faults have happened, would have shown an overlap. The second copy
@@ -348,6 +361,8 @@ mod tests {
         let log = "0 acquire, 100..900 work, 130 b acquire, 150..950 b work";
         Case::new(Hazard::WorksAfterDenial).violated(log, "two copies worked at once");
         Case::new(Hazard::TwoHolders).held(log);
+        let queued = "0 acquire, 2100 acquire, 2110 b acquire, 2200..3000 work, 2250..3050 b work";
+        Case::new(Hazard::StartsAfterExpiry).violated(queued, "two copies worked at once");
     }
 
     #[test]
