@@ -54,7 +54,7 @@ pub(crate) fn annotated_requests(interleaving: &Interleaving<'_>) -> Vec<Annotat
 }
 
 /// A search compares different runs, so it takes `result:1` and `result:2` for the same data. Within one run, they are not.
-fn with_exact_keys(call: &Call) -> Call {
+pub(crate) fn with_exact_keys(call: &Call) -> Call {
     if call.uses.is_empty() {
         return call.clone();
     }

@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Run;
 use super::ledger::Lease;
-use crate::Disturbance;
 use crate::guesses::template::digest;
 use crate::log::{
     Admission, Call, Effect, Entry, Event, Events, Held, HoldEnd, Key, KeyUse, Micros, NEVER,
     Operation, REDIS, Scheduling, Until, calls,
 };
 use crate::profile::marks::Marks;
+use crate::{Disturbance, Role};
 
 /// A run with a schedule. An *index* is that of an entry in its log.
 pub(crate) struct Interleaving<'a> {
@@ -160,15 +160,20 @@ impl<'a> Interleaving<'a> {
         entries.filter(move |(index, _)| self.copy_of(*index) == Some(copy)).map(|(_, entry)| entry)
     }
 
-    /// Whether any copy has sent a request between the first follower's admission and the end of the hold, or all
+    /// Whether a follower has sent a request between its admission and the end of the hold, or all
     /// followers have ended by then. If not, the hold may have stopped the followers too, as when the threads of a web
-    /// server share one connection.
+    /// server share one connection. Renewals and heartbeats come without any follower.
     pub(crate) fn has_follower_acted(&self) -> bool {
         let Some((admitted, (end, why))) = self.follower_admitted.zip(self.hold_end) else {
             return false;
         };
-        let mut during = self.run.log.entries.iter().take(end).skip(admitted);
-        why == HoldEnd::Ended || during.any(|entry| entry.event.call().is_some())
+        let is_of_job =
+            |call: &Call| call.role != Some(Role::Renew) && !self.run.profile.is_idle(call);
+        let mut of_followers =
+            (admitted..end).filter(|index| self.copy_of(*index) != Some(self.leader));
+        why == HoldEnd::Ended
+            || of_followers
+                .any(|index| self.run.log.entries[index].event.call().is_some_and(is_of_job))
     }
 
     /// Whether several copies were under way at once; otherwise a passed check says nothing. Behind a web server, a

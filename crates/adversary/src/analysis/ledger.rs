@@ -152,7 +152,10 @@ impl Ledger {
             self.add_rival(*node, key, *database);
         } else if let Event::Flushed { node, database } = event {
             self.flush(locks, at, *node, *database);
-        } else if let Event::Scheduled(Scheduling::Disturbed { key, .. }) = event {
+        } else if let Event::Scheduled(
+            Scheduling::Disturbed { key, .. } | Scheduling::Expired(key),
+        ) = event
+        {
             (0..MAX_NODES).for_each(|node| self.forget(locks, at, node, key));
         }
     }

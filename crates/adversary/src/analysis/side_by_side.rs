@@ -228,6 +228,7 @@ fn describe_scheduling(what: &Scheduling) -> Option<String> {
         }
         Scheduling::HoldEnded(_) => Some("THE HOLD ENDS".to_owned()),
         Scheduling::Disturbed { key, .. } => Some(format!("LOST KEY: {}", shortened(key))),
+        Scheduling::Expired(key) => Some(format!("LEFT TO EXPIRE: {}", shortened(key))),
         Scheduling::Restarted => Some("STARTS AGAIN".to_owned()),
         Scheduling::Began { .. }
         | Scheduling::Reached

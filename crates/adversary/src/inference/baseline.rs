@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::ledger::Ledger;
-use crate::log::{Entry, Event, Log, Micros, calls};
+use crate::log::{Answer, Call, Entry, Event, Log, Micros, NEVER, REDIS, calls};
 use crate::profile::Lock;
 use crate::profile::baseline::Baseline;
 use crate::profile::marks::Marks;
@@ -51,6 +51,7 @@ impl Baseline {
         baseline.add_times(earlier);
         baseline.add_times(latest);
         calls(latest).for_each(|call| *baseline.counts.entry(call.kind()).or_default() += 1);
+        baseline.add_requests([earlier, latest]);
         let mut ledger = Ledger::default();
         latest.iter().for_each(|entry| ledger.follow(locks, entry.at, &entry.event));
         for lease in &ledger.leases {
@@ -63,12 +64,29 @@ impl Baseline {
         baseline
     }
 
-    /// Measures the gap again without these kinds of requests, which are no progress of a job. It can only grow.
-    pub(crate) fn ignore_in_gap(&mut self, kinds: &BTreeSet<String>, runs: &[Vec<Entry>]) {
+    /// Only the times of these runs, without the `idle` kinds of requests, which are no progress of a job.
+    pub(crate) fn times_without(idle: &BTreeSet<String>, runs: &[Vec<Entry>]) -> Baseline {
+        let is_own =
+            |entry: &&Entry| entry.event.call().is_none_or(|it| !idle.contains(&it.kind()));
+        let mut times = Baseline::default();
         for run in runs {
-            let is_own =
-                |entry: &&Entry| entry.event.call().is_none_or(|it| !kinds.contains(&it.kind()));
-            self.gap = self.gap.max(longest_gap(&active_times(run.iter().filter(is_own))));
+            times.add_times(&Vec::from_iter(run.iter().filter(is_own).cloned()));
+        }
+        times
+    }
+
+    fn add_requests(&mut self, runs: [&[Entry]; 2]) {
+        // On a busy machine, the goodbye of TLS may once look like a request that the client has waited for in vain.
+        let is_in_vain = |call: &Call| call.answer == Answer::Unwanted && call.latency.is_none();
+        let always_waits = runs.iter().all(|run| calls(run).any(is_in_vain));
+        for call in runs.into_iter().flat_map(calls).filter(|it| always_waits || !is_in_vain(it)) {
+            if call.server != REDIS {
+                let longest = self.latencies.entry(call.kind()).or_default();
+                *longest = call.latency.unwrap_or(NEVER).max(*longest);
+            }
+            if call.access.may_write() {
+                self.writes.entry(call.kind()).or_default().join(&call.access);
+            }
         }
     }
 

@@ -51,6 +51,11 @@ impl Access {
         !self.is_known || self.subjects.values().any(|is_write| *is_write)
     }
 
+    /// Whether this request is seen to change data that the other uses.
+    pub(crate) fn writes_to(&self, other: &Access) -> bool {
+        other.subjects.keys().any(|subject| self.subjects.get(subject) == Some(&true))
+    }
+
     /// Whether each of its paths is written.
     fn paths(&self) -> impl Iterator<Item = bool> {
         let from_slash = self.subjects.range("/".to_owned()..);

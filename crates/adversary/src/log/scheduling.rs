@@ -16,6 +16,8 @@ pub enum Scheduling {
     HoldEnded(HoldEnd),
     /// The scheduler has removed the key of this copy's lock.
     Disturbed { by: Disturbance, key: Key },
+    /// The scheduler has removed a key that this copy has ended without releasing, as if its TTL had passed.
+    Expired(Key),
     /// The run has come to what the schedule aims at: its last rule, or the first round of lockstep.
     Reached,
     /// The scheduler has kept the first request of this copy back for this long.
@@ -62,6 +64,8 @@ pub(crate) enum Until {
     WaitersGiveUp,
     /// Each other copy has had the lock. The held copy is stopped meanwhile.
     OthersHadLock,
+    /// Another thread of the held copy has just got a lock, or the copy waits. No other copy is let in.
+    OwnThreadHasLock,
     /// For this long, and no other copy is let in.
     Elapsed(Micros),
     /// The message never arrives, and no other copy is let in.
@@ -84,6 +88,8 @@ pub enum HoldEnd {
     Stuck,
     /// The message of the next rule has come, and is held in place of this one.
     NextIsHeld,
+    /// Another thread of the held copy has just got a lock.
+    Granted,
     /// A copy has begun its locked section without the lock.
     GoesOn,
     /// The hold has had its time.

@@ -16,6 +16,8 @@ const BROKEN: &str = "Do not delete or overwrite the key of another holder, howe
     slow. Let the TTL free the lock after a crash.";
 const OWN_THREADS: &str = "One copy went on while a request of its own was still on its way. Await every request, \
     and join every thread that sends one, before the release.";
+const SHARED_STATE: &str = "One thread went on just after another of the same copy had got the lock. Give each thread a \
+    lock object of its own, and change what they share only before the release is sent.";
 const AWAIT_LOCK: &str = "One copy went on while its request for the lock was still on its way. Await the \
     acquisition, and work only if it succeeds.";
 const GAVE_UP: &str = "One copy was denied the lock, and never got it. Let it wait, or stop without any work. If \
@@ -46,6 +48,8 @@ pub(super) fn race_remedy(interleaving: &Interleaving<'_>) -> Option<String> {
     let was_denied = interleaving.after_denials().next().is_some();
     let remedy = if let Some((_, disturbance)) = interleaving.disturbed {
         disturbance.words().remedy
+    } else if interleaving.is_held_until(Until::OwnThreadHasLock) {
+        interleaving.has_hold_ended(HoldEnd::Granted).then_some(SHARED_STATE)?
     } else if interleaving.admission == Admission::Serial {
         SERIAL
     } else if interleaving.leases().next().is_none() {

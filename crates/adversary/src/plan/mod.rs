@@ -334,6 +334,7 @@ impl Plan {
     fn first_version(&self) -> i64 {
         let of_copies = if self.others > 0 { 2 } else { 1 };
         let of_schedule = match &self.schedule {
+            Some(schedule) if schedule.is_among_own_threads() => 6,
             Some(schedule) if schedule.has_own_instances || schedule.overlaps_holds => 5,
             Some(schedule) if schedule.copies > 2 || Table::of(schedule).has_rules() => 4,
             Some(_) => 3,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::marks::Marks;
-use crate::log::{MS, Micros};
+use crate::log::{Access, Call, MS, Micros, NEVER};
 
 /// By how much a silence varies between runs, beside its share.
 const JITTER: Micros = 100 * MS;
@@ -27,6 +27,12 @@ pub(crate) struct Baseline {
     pub(crate) tail: Micros,
     /// How often the command sends each kind of request.
     pub(crate) counts: BTreeMap<String, usize>,
+    /// For each kind of request to a server of `--via`: its longest wait for an answer. `NEVER` if one got none.
+    #[serde(default)]
+    pub(crate) latencies: BTreeMap<String, Micros>,
+    /// For each kind of request that may write: the data that it uses.
+    #[serde(default)]
+    pub(crate) writes: BTreeMap<String, Access>,
     /// How many lines the command prints.
     #[serde(default)]
     pub(crate) lines: usize,
@@ -40,6 +46,22 @@ impl Baseline {
     /// A copy that has been silent for longer waits for something.
     pub(crate) fn longest_silence(&self) -> Micros {
         self.gap * 3 / 2 + JITTER
+    }
+
+    /// Whether a request that has `waited` so long for its answer is held up by something, unlike a long poll that takes as
+    /// long when the command runs alone. Of the requests that it never sends alone, a mere read may be such a poll.
+    pub(crate) fn is_overdue(&self, call: &Call, waited: Micros) -> bool {
+        match self.latencies.get(&call.kind()) {
+            Some(&usual) => usual < NEVER && waited > usual * 3 / 2 + JITTER,
+            None => call.access.may_write() && waited > JITTER,
+        }
+    }
+
+    /// Whether a copy that repeats this request, or is blocked in it, may be waiting for this command: the command
+    /// changes that data with another kind of request. Nothing but the next heartbeat changes a heartbeat.
+    pub(crate) fn may_end_wait(&self, call: &Call) -> bool {
+        let own_kind = call.kind();
+        self.writes.iter().any(|(kind, access)| *kind != own_kind && access.writes_to(&call.access))
     }
 
     /// By when a thread that is only asleep has woken, in a copy that `began` its requests at the one time and has been

@@ -1,5 +1,5 @@
 //! A schedule in a plan file. Version 3 has a name for each kind of schedule, version 4 adds a list of rules,
-//! and version 5 several instances and holds that overlap.
+//! version 5 several instances and holds that overlap, and version 6 a hold among a copy's own threads.
 
 use std::fmt;
 
@@ -28,6 +28,8 @@ pub(crate) struct Table {
     own_instances: bool,
     #[serde(default)]
     overlaps_holds: bool,
+    #[serde(default)]
+    own_threads: bool,
     lost_keys: Option<Vec<String>>,
     /// These rules follow the hold in `order`, if that has one.
     #[serde(default)]
@@ -101,6 +103,7 @@ impl Table {
             outlasts_waiter: schedule.outlasts_waiters(),
             own_instances: schedule.has_own_instances,
             overlaps_holds: schedule.overlaps_holds,
+            own_threads: schedule.is_among_own_threads(),
             lost_keys: hold.and_then(|rule| rule.disturbance).map(|_| schedule.keys.clone()),
             rules: rules.filter_map(RuleTable::of).collect(),
         }
@@ -110,7 +113,7 @@ impl Table {
         let (has_own_instances, overlaps_holds) = (self.own_instances, self.overlaps_holds);
         let mut schedule = Schedule { copies, has_own_instances, overlaps_holds, ..self.order() };
         schedule.rules.extend(self.rules.iter().filter_map(RuleTable::rule));
-        schedule
+        if self.own_threads { schedule.among_own_threads() } else { schedule }
     }
 
     fn order(&self) -> Schedule {
@@ -135,7 +138,12 @@ impl Table {
         let leader = usize::from(self.other_leads);
         let rules: Option<Vec<Rule>> = self.rules.iter().map(RuleTable::rule).collect();
         let shows_in_lockstep = matches!(hazard, Hazard::TwoHolders | Hazard::FailsAfterWaiting);
+        let is_plain_hold = matches!(self.order, Turns::HoldRequest(_) | Turns::HoldReply(_))
+            && self.rules.is_empty()
+            && self.lost_keys.is_none()
+            && !(self.outlasts_waiter || self.starts_late);
         match (&self.order, rules.as_deref()) {
+            _ if self.own_threads && !is_plain_hold => false,
             _ if self.own_instances && !hazard.shows_in_races() => false,
             (Turns::HoldRequest(_) | Turns::HoldReply(_), Some([rule])) if self.overlaps_holds => {
                 hazard.shows_in_races()
@@ -184,6 +192,7 @@ impl fmt::Display for Table {
             ("outlasts_waiter", self.outlasts_waiter),
             ("own_instances", self.own_instances),
             ("overlaps_holds", self.overlaps_holds),
+            ("own_threads", self.own_threads),
         ];
         for (name, _) in flags.iter().filter(|(_, is_set)| *is_set) {
             writeln!(f, "{name} = true")?;
@@ -281,6 +290,8 @@ action = "hold"
             (&waiter, "copy = 3", "copy = 5"),
             (CRASH, "\"serial\"", "\"serial\"\nown_instances = true"),
             (CRASH, "\"serial\"", "\"serial\"\noverlaps_holds = true"),
+            (INSTANCES, "overlaps_holds", "own_threads"),
+            (PLAN, "starts_late", "own_threads"),
             (INSTANCES, "copy = 2", "copy = 3"),
             (INSTANCES, "verify_failed", "two_holders"),
         ] {

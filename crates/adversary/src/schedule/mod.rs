@@ -159,6 +159,18 @@ impl Schedule {
         self.rules.iter().any(|rule| rule.until == Until::WaitersGiveUp)
     }
 
+    /// This hold, but only until another thread of the leader has got the lock. The followers run afterwards.
+    pub(crate) fn among_own_threads(&self) -> Schedule {
+        Schedule {
+            admission: Admission::Serial,
+            ..self.with(|rule| rule.until = Until::OwnThreadHasLock)
+        }
+    }
+
+    pub(crate) fn is_among_own_threads(&self) -> bool {
+        self.rules.iter().any(|rule| rule.until == Until::OwnThreadHasLock)
+    }
+
     /// An option that its replay lacks.
     pub(crate) fn missing_option(&self, harness: &Harness) -> Option<String> {
         let mut servers = self.rules.iter().filter_map(|rule| Some(&rule.target.call()?.server));
@@ -174,7 +186,9 @@ impl Schedule {
         match (self.disturbance(), self.admission) {
             (Some(disturbance), _) => (Trigger::Everyday, disturbance.words().event),
             _ if self.outlasts_waiters() => (Trigger::Everyday, "a slow holder"),
-            (_, Admission::Serial) => (Trigger::NoFault, "a serial run"),
+            (_, Admission::Serial) if !self.is_among_own_threads() => {
+                (Trigger::NoFault, "a serial run")
+            }
             (_, Admission::Lockstep) if self.copies > 2 => (Trigger::NoFault, "copies in lockstep"),
             (_, Admission::Lockstep) => (Trigger::NoFault, "two copies in lockstep"),
             _ if self.rules.len() > 1 => (Trigger::NoFault, "two messages held"),
@@ -214,6 +228,8 @@ impl fmt::Display for Rule {
         write!(f, "hold {message}")?;
         if self.until == Until::WaitersGiveUp {
             f.write_str(" until the waiter gives up")?;
+        } else if self.until == Until::OwnThreadHasLock {
+            f.write_str(" until another thread has the lock")?;
         }
         self.disturbance.iter().try_for_each(|it| write!(f, ", and {}", it.words().action))
     }

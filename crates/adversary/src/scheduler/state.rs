@@ -1,7 +1,7 @@
 //! A run in progress: what a scheduler can see of it, and ask of the runtime.
 
 use crate::analysis::ledger::{Lease, Ledger};
-use crate::log::{End, Entry, Event, Key, Log, MS, Micros, Request, Scheduling};
+use crate::log::{End, Entry, Event, Key, Log, MS, Micros, NEVER, Request, Scheduling};
 use crate::profile::Lock;
 use crate::{Disturbance, MAX_NODES};
 
@@ -223,6 +223,17 @@ impl RunState {
     pub(crate) fn remove_key(&mut self, copy: usize, by: Disturbance, key: Key) {
         self.note(copy, Scheduling::Disturbed { by, key: key.clone() });
         self.actions.push(Action::RemoveKey(key));
+    }
+
+    /// Lets the keys expire now that a copy has left behind although it always releases them.
+    pub(crate) fn expire_left_keys(&mut self, copy: usize) {
+        for lease in self.copies[copy].ledger.leases.clone() {
+            let is_left = !lease.is_released && (self.now()..NEVER).contains(&lease.until);
+            if is_left && self.locks[lease.lock].leases().all(|usual| usual.is_released) {
+                self.note(copy, Scheduling::Expired(lease.key.clone()));
+                self.actions.push(Action::RemoveKey(lease.key));
+            }
+        }
     }
 
     /// Has [`Scheduler::wake`](super::Scheduler::wake) called at this time.

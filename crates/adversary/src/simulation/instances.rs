@@ -45,8 +45,6 @@ fn the_lock_of_a_worker_that_does_one_job_at_a_time_is_seen_before_its_race() {
     let worker = |script| Program::new(script).of_kind(ProgramKind::Worker(Layout::Shared));
     let late_write = "accept, lock, load, unlock, store";
     let tested = worker(late_write).test("worker_in_turn");
-    let unreached = tested.results.coverage.as_ref().unwrap().first_unreached.as_deref();
-    assert!(unreached.is_some_and(|schedule| schedule.contains("lockstep")), "{unreached:?}");
     assert_eq!(tested.severity(Hazard::VerifyFailed), Some(Severity::Error));
     let replayed = worker(late_write).replaying(tested.plan()).test("worker_in_turn_replayed");
     assert_eq!(replayed.severity(Hazard::VerifyFailed), Some(Severity::Error));

@@ -4,21 +4,26 @@
 //! `world` has the servers and does what the scheduler asks. A copy is one of two kinds:
 //!
 //! - A `script` is a few requests on a lock and on data, for the tests of schedules. Faults never hit it.
+//!   `programs` generates them for the `laws` that verdicts obey.
 //! - A `job` has a renewer and steps of work. Its requests meet faults on their `link`, and its `machine` stalls.
 //!   `seeds` draws both, and checks the verdicts. `mutants` changes each of the job's `decisions`, and compares the
 //!   verdicts with the `truth` under `random_faults`.
 
 mod caller;
+mod database;
 mod decisions;
 mod earned;
+mod evidence;
 mod experiments;
 mod instances;
 mod job;
+mod laws;
 mod link;
 mod machine;
 mod mistakes;
 mod mutants;
 mod pairs;
+mod programs;
 mod random_faults;
 mod recovery;
 mod reduced;

@@ -1,11 +1,8 @@
-//! The reduction: what it skips, and that it loses no race.
-
-use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
+//! The reduction: what it skips, and what it must not. `laws` compares it with a search that skips nothing.
 
 use super::Program;
 use super::tests::{EARLY_READ, LATE_WRITE};
-use crate::results::{Scope, Verdict};
+use crate::results::Verdict;
 use crate::{Disturbance, Hazard};
 
 #[test]
@@ -79,7 +76,7 @@ fn a_hold_that_stops_both_copies_stands_for_none_at_another_server() {
     // As if both had one connection to Redis.
     let script =
         "accept, load, leave, sleep 20, db load, db look, accept, lock, leave, db store, unlock";
-    let tested = Program::new(script).served().test("shared_connection");
+    let tested = Program::new(script).single_instance().test("shared_connection");
     tested.is_found("hold \"select from settings\" #1 at DB", "Read again");
 }
 
@@ -170,55 +167,4 @@ fn fail_fast_ends_the_test_at_an_error_that_is_not_allowed() {
     let allowed = program().with(|it| it.options.allowed = vec!["verify_failed".parse().unwrap()]);
     let results = allowed.test("fail_fast_allowed").results;
     assert!(results.outcomes.values().all(|it| !it.reason.contains("--fail-fast")));
-}
-
-/// A deposit among other requests, with the lock anywhere around it or not.
-fn scripts() -> impl Strategy<Value = &'static str> {
-    let noise = [
-        "db look",
-        "db note",
-        "load",
-        "db secret",
-        "sleep 30",
-        "& db note",
-        "db begin",
-        "db commit",
-    ];
-    let noise = prop::collection::vec((prop::sample::select(noise.to_vec()), 0..9_usize), 0..5);
-    let store =
-        prop::sample::select(vec!["db store", "db store", "& db store", "& db store + db look"]);
-    (noise, store, 0..4_usize, 0..4_usize).prop_map(|(noise, store, one, other)| {
-        // The first `load` only reads, since the second replaces its value.
-        let mut items = vec!["db load", store];
-        let [first, second] = [one.min(other), one.max(other)].map(|place| place.saturating_sub(1));
-        items.insert(if one == 0 { 2 } else { second }, "unlock");
-        items.insert(first, "lock");
-        for (item, place) in noise {
-            let end = items.iter().position(|it| *it == "db load").filter(|_| item == "load");
-            items.insert(place % (end.unwrap_or(items.len()) + 1), item);
-        }
-        &*format!("{}, join", items.join(", ")).leak()
-    })
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig {
-        cases: if cfg!(debug_assertions) { 32 } else { 256 },
-        rng_seed: RngSeed::Fixed(1),
-        ..ProptestConfig::default()
-    })]
-
-    #[test]
-    #[ignore = "slow"]
-    fn the_verdict_is_the_same_without_the_reduction(one in scripts(), other in scripts(), is_served: bool) {
-        let verdict = |plays_all_holds| {
-            let program = Program::new(one).beside(other).with(|program| {
-                program.options.plays_all_holds = plays_all_holds;
-            });
-            let program = if is_served { program.served() } else { program };
-            let results = crate::test(&program, &program.options).unwrap();
-            results.outcomes[&(Hazard::VerifyFailed, Scope::Program)].verdict == Verdict::Found
-        };
-        prop_assert_eq!(verdict(false), verdict(true));
-    }
 }

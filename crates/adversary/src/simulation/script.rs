@@ -5,7 +5,14 @@
 //! | `lock`, `try N`, `unlock` | `SET NX` every 50 ms, for ever or so often; a release that compares the token |
 //! | `load`, `store` | reads `count` from Redis; writes what was read, plus 1 |
 //! | `db load`, `db store` | the same at the server of `--via` |
-//! | `db begin`, `db for update`, `db commit` | begins a transaction; waits for the row's lock; frees it |
+//! | `db begin`, `db for update`, `db commit` | begins a transaction unless one is open; waits for the row's lock; publishes the writes and frees it |
+//! | `db start` | like `db begin`, but first commits an open transaction, as in MySQL |
+//! | `db raise`, `db quote`, `db watch MS` | sets `price` to 1; loads it; a long poll |
+//! | `cache reserve`, `cache fill`, `cache evict` | creates the key `cache`; stores what was loaded if that still exists; deletes it |
+//! | `beat`, `peek` | writes a key that nobody reads; reads one that nobody writes |
+//! | `keep`, `need`, `forget` | sets a variable of the process or instance; fails unless that is set; clears it |
+//! | `flock`, `token` | takes a lock of the machine until its end; takes a token that no other thread has |
+//! | `daemon ITEM` | repeats an item on a thread that nobody joins, until the copy exits |
 //! | `db look`, `db secret` | reads a table that nobody writes; sends a request that cannot be read |
 //! | `flag set`, `flag get` | stores the key `again`; loads whether it exists |
 //! | `pop NAME`, `poll NAME`, `push NAME` | takes the only element of a list with `BLPOP`, or with `LPOP` every 50 ms; puts it back |
@@ -22,13 +29,14 @@
 //! | `port` | it fails if another copy is running |
 //! | `accept`, `leave` | a web server waits until it has finished the other request, or until that leaves |
 //! | `& ITEM`, `join`, `join MS` | runs an item, or several with `+` between them, on another thread and connection; waits for those, for ever or so long |
-//! | `if CONDITION ITEM` | `denied`, `waited`; `crowded`, in a control; `elsewhere`, on a further instance; `unset`, if it has loaded 0; `first`, `early` or a number, for that of the run |
+//! | `if CONDITION ITEM` | `denied`, `waited`, `forgotten`; `crowded`, in a control; `elsewhere`, on a further instance; `unset`, if it has loaded 0; `first`, `early` or a number, for that of the run |
 
 use std::rc::Rc;
 
 use tokio::task::{JoinHandle, spawn_local};
 
-use super::world::{DATABASE, World};
+use super::database::{self, Session};
+use super::world::World;
 use crate::log::{
     Access, Answer, Call, Event, Hint, KeyUse, MS, Micros, NEVER, Operation, REDIS, Request,
     Stored, Token,
@@ -59,6 +67,7 @@ pub(super) struct Thread {
     has_waited: bool,
     has_key: bool,
     loaded: usize,
+    database: Session,
 }
 
 impl Thread {
@@ -76,6 +85,7 @@ impl Thread {
             has_waited: false,
             has_key: false,
             loaded: 0,
+            database: Session::default(),
         }
     }
 
@@ -97,6 +107,19 @@ impl Thread {
         }
     }
 
+    async fn repeat_until_exit(mut self, item: &'static str) -> Outcome {
+        while self.world.processes.borrow()[self.id].exit_code.is_none() {
+            self.step(item).await?;
+            self.world.sleep(POLL).await;
+        }
+        Ok(())
+    }
+
+    /// Another thread of this copy, with connections of its own.
+    fn fork(&self) -> Thread {
+        Thread { connection: self.world.connect(), database: Session::default(), ..self.clone() }
+    }
+
     async fn follow(&mut self, script: &'static str) -> Outcome {
         let mut others: Vec<JoinHandle<Outcome>> = Vec::new();
         let mut items = script.split(", ");
@@ -113,7 +136,7 @@ impl Thread {
                     self.world.sleep(MS).await;
                 }
             } else if let Some(item) = item.strip_prefix("& ") {
-                let mut thread = Thread { connection: self.world.connect(), ..self.clone() };
+                let mut thread = self.fork();
                 others.push(spawn_local(async move {
                     for item in item.split(" + ") {
                         thread.step(item).await?;
@@ -122,6 +145,8 @@ impl Thread {
                 }));
                 let threads = &mut self.world.processes.borrow_mut()[self.id].threads;
                 threads.extend(others.last().map(JoinHandle::abort_handle));
+            } else if let Some(item) = item.strip_prefix("daemon ") {
+                self.world.spawn_thread(self.id, self.fork().repeat_until_exit(item));
             } else {
                 self.step(item).await?;
             }
@@ -158,8 +183,16 @@ impl Thread {
                     self.world.update(|_, run| run.copies[self.proxy()].busy += MS);
                 }
             }
-            "load" | "store" => self.on_count(REDIS, verb).await?,
-            "flag" => self.on_flag(rest).await?,
+            "load" | "store" => self.on_count(verb).await?,
+            "flag" => self.on_key("again", rest).await?,
+            "cache" => self.on_key("cache", rest).await?,
+            "beat" => self.on_key("heartbeat", "touch").await?,
+            "peek" => self.on_key("config", "peek").await?,
+            "keep" => drop(self.world.variables.borrow_mut().insert(self.proxy())),
+            "forget" => drop(self.world.variables.borrow_mut().remove(&self.proxy())),
+            "need" if self.holds("forgotten") => return Err(1),
+            "flock" => self.await_ownership("file").await,
+            "token" => self.token = self.connection,
             "pop" | "poll" | "push" => self.on_list(verb, rest).await?,
             "overwrite" => {
                 self.on_lock("SET", |_, own| {
@@ -167,7 +200,7 @@ impl Thread {
                 })
                 .await?
             }
-            "db" => self.on_count(DATABASE, rest).await?,
+            "db" => self.on_database(rest).await?,
             "file" if rest == "load" => self.load(),
             "file" => self.store(),
             "repeat" => {
@@ -183,7 +216,7 @@ impl Thread {
             "timeout" => self.timeout = time(),
             "deadline" if self.world.now() > self.started + time() => return Err(1),
             "port" if !self.take("port") => return Err(1),
-            "deadline" | "port" => {}
+            "deadline" | "port" | "need" => {}
             "accept" => self.await_ownership("server").await,
             "leave" => drop(self.world.owners.borrow_mut().remove(&("server", self.proxy()))),
             "if" => {
@@ -210,6 +243,7 @@ impl Thread {
             "denied" => self.is_denied,
             "crowded" => self.world.order.schedule().is_some_and(|it| !it.open_locks.is_empty()),
             "elsewhere" => self.world.order.harness.has_own_instances() && self.id > 0,
+            "forgotten" => !self.world.variables.borrow().contains(&self.proxy()),
             "waited" => self.has_waited,
             "unset" => self.loaded == 0,
             "first" => self.world.number == 0,
@@ -269,7 +303,7 @@ impl Thread {
             request.part =
                 lock.map(|lock| (lock, ledger.role(&play.profile.locks[lock], &request)));
         }
-        let call = call_to_redis(&request, Operation::Update);
+        let call = self.call(&request, Operation::Update);
         let requests = [request.clone()];
         let is_intercepted = self.send(&call, &requests).await?.0;
         let (now, token) = (self.world.now(), self.token);
@@ -293,68 +327,58 @@ impl Thread {
         self.receive(is_intercepted, &call, &requests).await
     }
 
-    async fn on_count(&mut self, server: &str, verb: &'static str) -> Outcome {
+    async fn on_count(&mut self, verb: &str) -> Outcome {
         let is_write = verb == "store";
         let request =
             Request { is_write, ..self.request("count", if is_write { "SET" } else { "GET" }) };
-        let call = if server == REDIS {
-            call_to_redis(&request, if is_write { Operation::Overwrite } else { Operation::Read })
-        } else {
-            let label = match verb {
-                "load" => "select n from count",
-                "store" => "update count",
-                "charge" | "charge once" => "POST /charges",
-                "note" => "insert into notes",
-                "secret" => "(binary)",
-                "look" => "select from settings",
-                other => other,
-            };
-            let access = match verb {
-                "begin" => Access { opens_transaction: true, ..Access::nothing() },
-                "commit" => Access { ends_transaction: true, ..Access::nothing() },
-                "load" | "store" | "for update" => Access::to("count", verb != "load"),
-                "charge" | "charge once" => Access::to("/charges", true),
-                "note" => Access::to("notes", true),
-                "look" => Access::to("settings", false),
-                _ => Access::default(),
-            };
-            let (server, label) = (server.to_owned(), label.to_owned());
-            let connection = self.connection + 1;
-            Call { server, label, access, connection, answer: Answer::Pending, ..Call::default() }
-        };
-        let (is_intercepted, entry) = self.send(&call, &[]).await?;
-        if server == REDIS && self.world.order.play.is_none() {
+        let call =
+            self.call(&request, if is_write { Operation::Overwrite } else { Operation::Read });
+        let (is_intercepted, _) = self.send(&call, &[]).await?;
+        if self.world.order.play.is_none() {
             self.world.record(self.proxy(), Event::Request(Box::new(request)));
         }
-        match verb {
-            "load" => self.load(),
-            "store" => self.store(),
-            "charge" => *self.world.data.borrow_mut().entry("charges".into()).or_default() += 1,
-            "charge once" => drop(self.world.data.borrow_mut().insert("charges".into(), 1)),
-            "note" | "look" | "begin" | "secret" => {}
-            "for update" => self.await_ownership("row").await,
-            _ => drop(self.world.owners.borrow_mut().remove(&("row", 0))),
-        }
-        if let Some(Event::Call(logged)) =
-            self.world.run.borrow_mut().log.entries.get_mut(entry).map(|entry| &mut entry.event)
-        {
-            logged.answer = Answer::Given;
+        if is_write {
+            self.store()
+        } else {
+            self.load()
         }
         self.receive(is_intercepted, &call, &[]).await
     }
 
-    async fn on_flag(&mut self, verb: &str) -> Outcome {
-        let is_write = verb != "get";
-        let request = Request { is_write, ..self.request("again", &verb.to_uppercase()) };
-        let call =
-            call_to_redis(&request, if is_write { Operation::Update } else { Operation::Read });
+    async fn on_database(&mut self, verb: &str) -> Outcome {
+        let call = Call { connection: self.connection + 1, ..database::call(verb) };
+        let (is_intercepted, entry) = self.send(&call, &[]).await?;
+        let sent = self.world.now();
+        match verb.split_once(' ') {
+            Some(("for", _)) => self.await_ownership("row").await,
+            Some(("watch", time)) => self.world.sleep(time.parse::<Micros>().unwrap() * MS).await,
+            None if verb == "commit" => drop(self.world.owners.borrow_mut().remove(&("row", 0))),
+            Some(_) | None => {}
+        }
+        self.database.run(verb, &mut self.loaded, &mut self.world.data.borrow_mut());
+        if let Some(Event::Call(logged)) =
+            self.world.run.borrow_mut().log.entries.get_mut(entry).map(|entry| &mut entry.event)
+        {
+            logged.answer = Answer::Given;
+            logged.latency = Some(self.world.now() - sent);
+            logged.leaves_transaction_open = Some(self.database.is_open);
+        }
+        self.receive(is_intercepted, &call, &[]).await
+    }
+
+    async fn on_key(&mut self, key: &str, verb: &str) -> Outcome {
+        let is_write = !["get", "peek"].contains(&verb);
+        let request = Request { is_write, ..self.request(key, &verb.to_uppercase()) };
+        let call = self.call(&request, if is_write { Operation::Update } else { Operation::Read });
         let (is_intercepted, _) = self.send(&call, &[]).await?;
         {
             let mut data = self.world.data.borrow_mut();
-            if is_write {
-                data.insert("again".into(), 1);
-            } else {
-                self.loaded = usize::from(data.contains_key("again"));
+            match verb {
+                "get" => self.loaded = usize::from(data.contains_key(key)),
+                "set" | "reserve" => drop(data.insert(key.into(), 1)),
+                "fill" => drop(data.entry(key.into()).and_modify(|it| *it = self.loaded)),
+                "evict" => drop(data.remove(key)),
+                _ => {}
             }
         }
         self.receive(is_intercepted, &call, &[]).await
@@ -366,8 +390,8 @@ impl Thread {
             "poll" => "LPOP",
             _ => "LPUSH",
         };
-        let call = call_to_redis(&self.request(name, signature), Operation::Update);
-        let call = Call { connection: self.connection, blocks: verb == "pop", ..call };
+        let call = self.call(&self.request(name, signature), Operation::Update);
+        let call = Call { blocks: verb == "pop", ..call };
         let empty = &self.world.empty_lists;
         let run = || {
             if verb == "push" {
@@ -392,6 +416,10 @@ impl Thread {
             }
             self.world.sleep(POLL).await;
         }
+    }
+
+    fn call(&self, request: &Request, operation: Operation) -> Call {
+        Call { connection: self.connection, ..call_to_redis(request, operation) }
     }
 
     fn request(&self, key: &str, signature: &str) -> Request {

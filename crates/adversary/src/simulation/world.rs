@@ -56,6 +56,8 @@ pub(super) struct World {
     /// The tokens that the proxy of each copy has seen in a key.
     pub(super) seen_tokens: RefCell<BTreeSet<(usize, Token)>>,
     pub(super) data: RefCell<Data>,
+    /// The processes or instances whose variable is set.
+    pub(super) variables: RefCell<BTreeSet<usize>>,
     pub(super) empty_lists: RefCell<BTreeSet<Key>>,
     /// The connections that wait in `BLPOP`, each after its copy.
     pub(super) blocked: RefCell<BTreeSet<(usize, u32)>>,
@@ -97,6 +99,7 @@ impl World {
                 nodes_without_scripts: RefCell::default(),
                 seen_tokens: RefCell::default(),
                 data: RefCell::default(),
+                variables: RefCell::default(),
                 empty_lists: RefCell::default(),
                 blocked: RefCell::default(),
                 owners: RefCell::default(),

@@ -66,6 +66,11 @@ impl<P: Player> Search<'_, P> {
     /// could follow, and a run has room for only two.
     pub(super) fn hold_branch_requests(&mut self, holds: &Holds) {
         let mut points = Vec::new();
+        let of_other_layout = Vec::from_iter(
+            self.branches
+                .pending
+                .extract_if(.., |(first, _)| self.has_own_instances && !first.has_own_instances),
+        );
         let mut subscribers = BTreeSet::new();
         for (first, BranchRequest { copy, call, number }) in self.take_branch_requests(holds) {
             // A subscription races only with the release, so it does not matter where the holder was held before that.
@@ -91,6 +96,7 @@ impl<P: Player> Search<'_, P> {
                 });
             }
         }
+        self.branches.pending = of_other_layout;
         if points.is_empty() {
             return;
         }

@@ -20,10 +20,24 @@ fn count_pending(statuses: &[Status]) -> usize {
     statuses.iter().filter(|status| matches!(status, Status::Pending(_))).count()
 }
 
+/// The hold to play next, among the pending ones up to the priority `last`.
+fn next_hold(holds: &Holds, statuses: &[Status], last: Priority) -> Option<usize> {
+    let pending = statuses.iter().enumerate().filter_map(|(index, status)| match status {
+        Status::Pending(priority) if *priority <= last => Some((*priority, index)),
+        _ => None,
+    });
+    let (best, index) = pending.clone().min()?;
+    if !holds.have_passed_on_several {
+        return Some(index);
+    }
+    // The limit of runs must not be spent on the holds that only fill spare room.
+    let needed = pending.filter(|(priority, _)| *priority <= best.max(Priority::Other));
+    holds.next_end_of_turn(&Vec::from_iter(needed.map(|(_, index)| index)))
+}
+
 impl<P: Player> Search<'_, P> {
-    /// Announces the phase of the holds. Each pass of the search plays its own, so this forgets which were played.
-    pub(super) fn begin_holds(&self, holds: &mut Holds) {
-        holds.played.clear();
+    /// Announces the phase of the holds.
+    pub(super) fn announce_holds(&self, holds: &Holds) {
         let count = count_pending(&holds.statuses(&self.profile, self.reduces()));
         self.show(Progress::Phase("schedules", count.min(self.most_holds())));
     }
@@ -31,7 +45,7 @@ impl<P: Player> Search<'_, P> {
     /// Plays the pending holds in the order of their priority, up to the priority `last` and the limit of runs, and
     /// adds each run to `executions` with the index of its hold. Where that may save holds, it first tests whether the
     /// leader waits for its requests. The reduction is repeated after each run, which may have shown new conflicts or
-    /// equivalences.
+    /// equivalences. The first hold in which the other copy is stuck lets several instances go first.
     pub(super) fn play_holds(
         &mut self,
         holds: &mut Holds,
@@ -40,21 +54,20 @@ impl<P: Player> Search<'_, P> {
     ) {
         let mut statuses = holds.statuses(&self.profile, self.reduces());
         while !self.is_over() && executions.len() < self.most_holds() {
-            let pending = statuses.iter().enumerate().filter_map(|(index, status)| match status {
-                Status::Pending(priority) => Some((*priority, index)),
-                Status::Played | Status::Idle | Status::EquivalentTo(_) => None,
-            });
-            let Some((_, index)) = pending.min().filter(|(priority, _)| *priority <= last) else {
-                break;
-            };
+            let Some(index) = next_hold(holds, &statuses, last) else { break };
             let point = holds.points[index].clone();
             if self.reduces() && holds.should_test_awaits(&point, &self.profile) {
                 self.test_awaits(holds, point.schedule.leader);
             } else {
                 let mut execution = self.play_point(&point);
                 execution.is_in_every_run &= !self.comes_from_timer(&execution, holds.call(&point));
-                holds.mark_played(index, &execution);
+                holds.mark_played(index, &execution, &self.profile);
+                let was_stuck = execution.was_stuck && execution.void.is_none();
                 executions.push((index, self.finish_task(execution)));
+                if was_stuck && self.play_on_own_instances(holds) {
+                    self.announce_holds(holds);
+                    executions.iter().for_each(|_| self.show(Progress::Done));
+                }
             }
             statuses = holds.statuses(&self.profile, self.reduces());
             let tasks = executions.len() + count_pending(&statuses);
@@ -80,15 +93,26 @@ impl<P: Player> Search<'_, P> {
             self.partly_checked.push((None, (reason, hint)));
         }
         let mut explored = Vec::new();
-        for (index, (point, status)) in holds.points.iter().zip(statuses).enumerate() {
+        for (index, (point, &status)) in holds.points.iter().zip(&statuses).enumerate() {
             match status {
                 Status::Played => explored.extend(ExploredHold::played(point, index, executions)),
                 Status::EquivalentTo(representative) => {
                     self.coverage.skipped += 1;
+                    let representative =
+                        representative.filter(|it| statuses[*it] != Status::Queued);
                     explored.extend(ExploredHold::skipped(point, representative, executions));
                 }
                 Status::Pending(Priority::IfThereIsRoom) => {
                     explored.extend(ExploredHold::skipped(point, None, executions));
+                }
+                Status::Poll | Status::Queued => {
+                    self.coverage.skipped += 1;
+                    let is_in_every_run = point.is_in_every_run && status == Status::Queued;
+                    explored.extend(ExploredHold::skipped(
+                        &HoldPoint { is_in_every_run, ..point.clone() },
+                        None,
+                        executions,
+                    ));
                 }
                 Status::Idle => self.coverage.idle += 1,
                 Status::Pending(_) if self.is_over() => {}

@@ -8,6 +8,7 @@ use super::search::Search;
 use crate::campaign::runner::Player;
 use crate::log::{Call, MS, Micros, SECOND, calls, is_readable};
 use crate::oracles::void::Void;
+use crate::profile::baseline::Baseline;
 use crate::schedule::Survey;
 
 /// An idle server is watched for at least this long, unless `--patience` is shorter.
@@ -30,7 +31,12 @@ impl<P: Player> Search<'_, P> {
         let is_unreadable =
             |kind: &String| !kind.split_once(' ').is_some_and(|(_, label)| is_readable(label));
         for (usual, runs) in self.profile.baselines.iter_mut().zip(&self.solo_runs) {
-            usual.ignore_in_gap(&self.profile.idle, runs);
+            let of_job = Baseline::times_without(&self.profile.idle, runs);
+            usual.gap = usual.gap.max(of_job.gap);
+            // The client of a queue has waited for its job. A web server may leave the rest of its work to a timer.
+            if self.profile.harness.has_queue() {
+                usual.tail = of_job.tail;
+            }
             for section in usual.sections.values_mut() {
                 section
                     .calls

@@ -9,11 +9,12 @@ use super::points::HoldPoint;
 use super::reduction::Holds;
 use super::search::{ReasonAndHint, Search};
 use crate::campaign::runner::{Player, Progress};
+use crate::campaign::tally::ROUNDS;
 use crate::guesses::template::mask;
 use crate::log::quoting::masked;
 use crate::log::{Admission, Entry, Event, Log};
 use crate::results::Outcome;
-use crate::{Hazard, Lock, Profile, Role, Schedule};
+use crate::{Hazard, Lock, Profile, Role, Schedule, Verdict};
 
 pub(super) const ONLY_ONE: &str =
     "let two instances run side by side; if production has only one, add --instances 1";
@@ -66,7 +67,10 @@ impl<P: Player> Search<'_, P> {
         }
         let copies = harness.copies();
         if self.scaling_out.is_none() {
-            self.look_for_workers_lock(holds);
+            // A search that ends with a warning plays these holds anyway.
+            if holds.played.is_empty() {
+                self.look_for_workers_lock(holds);
+            }
             self.has_own_instances = true;
             let result = self.try_instances().map_err(|(why, hint)| {
                 (format!("only one instance was tested, because {why}"), hint)
@@ -154,16 +158,33 @@ impl<P: Player> Search<'_, P> {
         (obstacle, true)
     }
 
-    /// Says in the outcome of a check that has failed only on several instances that it needs those. A program without a
-    /// lock in Redis may never have been meant for several, so it only gets a warning.
+    /// Plays the schedule of a race that was found on several instances on one, unless the search has, and returns whether
+    /// the race is then confirmed there too.
+    pub(super) fn recurs_on_one_instance(&mut self, hazard: Hazard, outcome: &Outcome) -> bool {
+        let confirmed =
+            race_on_several(hazard, outcome).filter(|_| outcome.verdict == Verdict::Found);
+        let Some(schedule) = confirmed else { return false };
+        self.has_own_instances = false;
+        if !self.has_played(schedule) {
+            let mut execution = self.play(schedule);
+            self.confirm(&mut execution, ROUNDS);
+        }
+        self.has_own_instances = true;
+        self.is_found(hazard)
+    }
+
+    /// Whether a check has failed only on several instances of a program without a lock in Redis. That may never have been
+    /// meant for several.
+    pub(super) fn is_only_warning(&self, hazard: Hazard, outcome: &Outcome) -> bool {
+        race_on_several(hazard, outcome).is_some() && !self.has_lock()
+    }
+
+    /// Says in the outcome of a check that has failed only on several instances that it needs those.
     pub(super) fn with_instances_named(&self, hazard: Hazard, mut outcome: Outcome) -> Outcome {
-        let Some(finding) = outcome.finding.as_mut() else { return outcome };
-        let on_several = finding
-            .plan
-            .schedule
-            .as_ref()
-            .filter(|it| it.has_own_instances && hazard.is_users_check());
-        let Some(schedule) = on_several else { return outcome };
+        let schedule = race_on_several(hazard, &outcome).cloned();
+        let Some((schedule, finding)) = schedule.zip(outcome.finding.as_mut()) else {
+            return outcome;
+        };
         let count =
             if schedule.copies == 2 { "two".to_owned() } else { schedule.copies.to_string() };
         outcome.reason += &format!("; it needs {count} instances");
@@ -176,4 +197,10 @@ impl<P: Player> Search<'_, P> {
         finding.text += &format!("; it needs {count} instances");
         outcome
     }
+}
+
+/// The schedule in which a check has failed, if each copy had an instance of its own.
+fn race_on_several(hazard: Hazard, outcome: &Outcome) -> Option<&Schedule> {
+    let schedule = outcome.finding.as_ref()?.plan.schedule.as_ref();
+    schedule.filter(|it| it.has_own_instances && hazard.is_users_check())
 }

@@ -17,7 +17,7 @@
 //!
 //! Read the modules in this order: `serial` (what each command does alone), `points` (which holds there are),
 //! `reduction` (which of them are equivalent), `stages` (the order of the search), `play` (one schedule), `search`
-//! (the verdict), `branches` (requests of other paths), `instances` and `control`.
+//! (the verdict), `branches` (requests of other paths), `threads`, `instances`, `queueing` and `control`.
 
 mod awaits;
 mod branches;
@@ -28,12 +28,14 @@ mod idle;
 mod instances;
 mod play;
 mod points;
+mod queueing;
 mod reduction;
 mod repeatable;
 mod replay;
 mod search;
 mod serial;
 mod stages;
+mod threads;
 mod waiters;
 
 use super::runner::Player;
@@ -94,7 +96,7 @@ impl<P: Player> Search<'_, P> {
     fn find_races(&mut self, holds: &mut Holds, results: &mut Results) -> Result<(), Refusal> {
         let options = self.campaign.options;
         if !self.is_over() {
-            self.play_all(holds, &options.harness.disturbances, &options.keys);
+            self.play_all(holds, self.claims_of_options());
         }
         if self.needs_control() {
             self.control(holds, options.harness.hazards());
@@ -103,7 +105,7 @@ impl<P: Player> Search<'_, P> {
         for hazard in options.harness.hazards() {
             results.add([(hazard, self.outcome(hazard)?)]);
         }
-        results.add(self.seen.clone());
+        results.add(self.findings());
         Ok(())
     }
 }

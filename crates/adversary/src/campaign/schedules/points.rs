@@ -34,15 +34,16 @@ pub(super) enum Rank {
     BeforeRedis,
 }
 
+/// Identifies a message, in the order of sending: its leader, its position, and whether it is the reply.
+pub(super) type Place = (usize, usize, bool);
+
 impl HoldPoint {
     pub(super) fn is_reply(&self) -> bool {
         matches!(self.schedule.rules[0].target, Target::Reply(_))
     }
 
-    /// Whether both hold the same message of the same command.
-    pub(super) fn is_like(&self, other: &HoldPoint) -> bool {
-        let [own, other] = [self, other].map(|it| (it.schedule.leader, it.position, it.is_reply()));
-        own == other
+    pub(super) fn place(&self) -> Place {
+        (self.schedule.leader, self.position, self.is_reply())
     }
 }
 

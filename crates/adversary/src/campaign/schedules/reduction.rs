@@ -28,6 +28,10 @@ pub(super) enum Status {
     Played,
     /// The hold is skipped, because the user's web server or worker also sends its request while idle.
     Idle,
+    /// The hold is skipped, because its request is one of the [further polls](Holds::further_polls).
+    Poll,
+    /// The hold is skipped on one instance, where the other job would only wait for its turn.
+    Queued,
     /// The hold is skipped in favour of the hold with this index, or with `None` in favour of a serial run.
     EquivalentTo(Option<usize>),
 }
@@ -74,6 +78,10 @@ pub(super) struct Holds {
     pub(super) awaited: BTreeMap<usize, BTreeSet<usize>>,
     /// The holds that were played, by their indices in `points`. One whose run was void represents no other.
     pub(super) played: BTreeMap<usize, Option<Representative>>,
+    /// See [`Holds::note_polls`].
+    pub(super) repeated: BTreeSet<String>,
+    /// Whether the holds have all passed on several instances, and those on one are still to come.
+    pub(super) have_passed_on_several: bool,
 }
 
 /// A run that may stand for the holds before its own. The default is the serial run.
@@ -85,6 +93,8 @@ pub(super) struct Representative {
     pub(super) footprint_while_denied: Option<Footprint>,
     /// The server of its hold, if the followers waited for no visible reason.
     stuck_at: Option<String>,
+    /// See [`Holds::end_of_turn`].
+    pub(super) end_of_turn: Option<usize>,
 }
 
 impl Holds {
@@ -113,7 +123,8 @@ impl Holds {
     }
 
     /// Records the run of the hold with this index. If the run counts, it can represent other holds from now on.
-    pub(super) fn mark_played(&mut self, index: usize, execution: &Execution) {
+    pub(super) fn mark_played(&mut self, index: usize, execution: &Execution, profile: &Profile) {
+        self.note_polls(execution, profile);
         self.add_footprints(execution);
         let server = &self.call(&self.points[index]).server;
         let representative = Representative {
@@ -121,6 +132,7 @@ impl Holds {
             footprint_while_denied: execution.footprint_while_denied.clone(),
             stuck_at: matches!(execution.hold_end, Some(HoldEnd::Waits | HoldEnd::Stuck))
                 .then(|| server.clone()),
+            end_of_turn: self.end_of_turn(&self.points[index], execution, profile),
         };
         self.played.insert(index, execution.void.is_none().then_some(representative));
     }
@@ -157,6 +169,9 @@ impl Holds {
         let mut statuses = vec![Status::Played; self.points.len()];
         for leader in 0..self.requests.len() {
             Reduction::new(self, leader, profile, reduces).decide(&mut statuses);
+        }
+        if reduces && self.have_passed_on_several {
+            self.skip_queued(&mut statuses);
         }
         statuses
     }
@@ -207,6 +222,9 @@ struct Reduction<'a> {
     shows_locked_data: bool,
     /// The index of its first hold at shared data or at a lock, if that holds a read of data.
     first_read: Option<usize>,
+    further_polls: BTreeSet<usize>,
+    /// Before this position, another thread of the leader may get the lock during a hold.
+    last_competing_attempt: Option<usize>,
     last_writes: BTreeSet<usize>,
     writes_after_reads: BTreeSet<usize>,
 }
@@ -231,6 +249,8 @@ impl<'a> Reduction<'a> {
             shows_data: points.iter().any(|(_, point)| is_shared(point)),
             shows_locked_data: points.iter().any(|(_, point)| point.is_locked && is_shared(point)),
             first_read: first_read.map(|(index, _)| *index),
+            further_polls: holds.further_polls(leader),
+            last_competing_attempt: holds.last_competing_attempt(leader, profile),
             last_writes: holds.last_writes(leader, profile),
             writes_after_reads: holds.writes_after_reads(leader),
             points,
@@ -283,6 +303,7 @@ impl<'a> Reduction<'a> {
             &self.holds.requests[self.leader][position];
         match (call.role, &representative.footprint_while_denied) {
             (Some(Role::Acquire | Role::Release), _) => false,
+            _ if self.further_polls.contains(&position) => true,
             // The followers are denied both before and after a renewal or a check of the lock.
             (Some(_), Some(_)) => true,
             _ if !self.holds.conflicts(self.leader, call, self.profile) => true,
@@ -312,9 +333,15 @@ impl<'a> Reduction<'a> {
         // Until its first conflict the leader may as well not have begun, as in the serial run that a follower leads.
         let is_before_all_conflicts =
             self.reduces && self.has_lock && self.first_read == Some(index);
+        // Threads share memory, which no request shows.
+        let may_race_own_thread = call.role.is_none()
+            && !point.is_reply()
+            && Some(point.position) < self.last_competing_attempt;
         match representative {
             _ if self.holds.played.contains_key(&index) => Status::Played,
             _ if may_be_skipped && self.profile.is_idle(call) => Status::Idle,
+            _ if may_be_skipped && self.further_polls.contains(&point.position) => Status::Poll,
+            _ if may_race_own_thread => Status::Pending(Priority::Other),
             Some(representative) if may_be_skipped && !is_last_write => {
                 if self.trusts_equivalence(point, representative) {
                     Status::EquivalentTo(representative.index)
@@ -353,12 +380,12 @@ impl<'a> Reduction<'a> {
             _ if self.holds.call(point).role == Some(Role::Renew) => None,
             Status::Played => self.holds.played.get(&index)?.clone(),
             Status::EquivalentTo(None) => Some(Representative::default()),
-            Status::EquivalentTo(Some(_)) | Status::Idle => None,
+            Status::EquivalentTo(Some(_)) | Status::Idle | Status::Poll | Status::Queued => None,
             Status::Pending(Priority::IfThereIsRoom) => None,
             Status::Pending(_) => Some(Representative {
                 index: Some(index),
                 footprint_while_denied: point.is_locked.then(Footprint::default),
-                stuck_at: None,
+                ..Representative::default()
             }),
         }
     }

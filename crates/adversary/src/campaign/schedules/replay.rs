@@ -1,6 +1,8 @@
 //! Replays saved schedules. One run can convict, but only a search acquits: half a fix may only move the race to another
 //! message.
 
+use std::collections::BTreeSet;
+
 use super::reduction::Holds;
 use super::search::Search;
 use crate::PlanFile;
@@ -21,7 +23,7 @@ impl<P: Player> Search<'_, P> {
         let mut files = Vec::from_iter(files.iter().enumerate());
         files.retain(|(_, file)| file.is_race());
         let mut not_reproduced = Vec::new();
-        let (mut disturbances, mut keys) = (Vec::new(), Vec::new());
+        let mut claims = BTreeSet::new();
         for &(index, file) in &files {
             let key = (file.hazard, Scope::Plan(index));
             if let Some(found) = self.replay_plan(file, holds) {
@@ -29,26 +31,14 @@ impl<P: Player> Search<'_, P> {
                 continue;
             }
             not_reproduced.push(key);
-            let schedule = file.plan().schedule;
-            match schedule.as_ref().and_then(|it| Some((it.disturbance()?, &it.keys))) {
-                Some((disturbance, own_keys)) => {
-                    disturbances.push(disturbance);
-                    keys.extend_from_slice(own_keys);
-                }
-                None => {
-                    disturbances.extend(&options.harness.disturbances);
-                    keys.extend_from_slice(&options.keys);
-                }
-            }
+            let own = file.plan().schedule.and_then(|it| Some([(it.disturbance()?, it.keys)]));
+            claims.extend(own.map_or_else(|| self.claims_of_options(), BTreeSet::from));
         }
+        self.has_own_instances &= not_reproduced.is_empty();
         if !not_reproduced.is_empty() && !self.is_over() {
-            disturbances.sort();
-            disturbances.dedup();
-            keys.sort();
-            keys.dedup();
             let note = "the plan no longer failed, so all schedules were played";
             self.coverage.notes.insert(note.to_owned());
-            self.play_all(holds, &disturbances, &keys);
+            self.play_all(holds, claims);
         }
         let mut checks = options.harness.hazards();
         checks.retain(|check| not_reproduced.iter().any(|(hazard, _)| hazard == check));
@@ -61,19 +51,19 @@ impl<P: Player> Search<'_, P> {
         }
         // A fix for one check may have broken the other, so hazards that no plan names are reported too.
         self.seen.retain(|hazard, _| files.iter().all(|(_, file)| file.hazard != *hazard));
-        results.add(self.seen.clone());
+        results.add(self.findings());
         Ok(())
     }
 
     /// Plays the schedule of a plan, and returns the outcome if that shows the plan's hazard again. It is not played if
     /// the program no longer sends its message, or needs instances that no longer run side by side.
     fn replay_plan(&mut self, file: &PlanFile, holds: &Holds) -> Option<Outcome> {
+        self.has_own_instances = false;
         let schedule = file.plan().schedule.filter(|_| !self.is_over())?;
         let held_request = schedule.rules.first().and_then(|rule| rule.target.call());
         if held_request.is_some_and(|id| !holds.is_sent(schedule.leader, id)) {
             return None;
         }
-        self.has_own_instances = false;
         if schedule.has_own_instances && !self.scale_out(holds) {
             return None;
         }

@@ -8,6 +8,7 @@ use leasehold_world::counted;
 use super::branches::BranchHolds;
 use super::execution::Execution;
 use super::instances::Turns;
+use super::stages::{Claim, Pass};
 use crate::campaign::Campaign;
 use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::interrupted;
@@ -59,6 +60,9 @@ pub(super) struct Search<'a, P: Player> {
     pub(super) has_own_instances: bool,
     /// Whether that works, or else why not, once it has been tried.
     pub(super) scaling_out: Option<Result<(), ReasonAndHint>>,
+    /// What the holds have shown on several instances, once they were played there.
+    pub(super) pass_on_several: Option<Pass>,
+    pub(super) claims: BTreeSet<Claim>,
     /// The locks, each with a leader, whose waiters need not be held again until they give up.
     pub(super) outlasted: BTreeSet<(usize, usize)>,
 }
@@ -85,6 +89,8 @@ impl<'a, P: Player> Search<'a, P> {
             serial_runs: BTreeMap::new(),
             has_own_instances: false,
             scaling_out: None,
+            pass_on_several: None,
+            claims: BTreeSet::new(),
             outlasted: BTreeSet::new(),
         }
     }
@@ -122,9 +128,19 @@ impl<'a, P: Player> Search<'a, P> {
         result
     }
 
-    /// Whether a hazard is confirmed: it was seen twice with the same schedule.
+    /// Whether a hazard is confirmed: it was seen twice with the same schedule. A check that has only earned a warning on
+    /// several instances is still open on one, where its failure would be an error.
     pub(super) fn is_found(&self, hazard: Hazard) -> bool {
-        self.seen.get(&hazard).is_some_and(|outcome| outcome.verdict == Verdict::Found)
+        let found = self.seen.get(&hazard).filter(|outcome| outcome.verdict == Verdict::Found);
+        found
+            .is_some_and(|outcome| self.has_own_instances || !self.is_only_warning(hazard, outcome))
+    }
+
+    /// The outcome of each hazard that was seen.
+    pub(super) fn findings(&self) -> impl Iterator<Item = (Hazard, Outcome)> {
+        self.seen
+            .iter()
+            .map(|(hazard, it)| (*hazard, self.with_instances_named(*hazard, it.clone())))
     }
 
     /// Whether to play no more schedules: the test was stopped, or each of the user's checks has a confirmed failure. A
@@ -141,20 +157,23 @@ impl<'a, P: Player> Search<'a, P> {
         let is_open = |hazard| !self.is_found(hazard);
         self.campaign.confirm(&self.profile, &mut execution.tally, rounds, is_open);
         for (hazard, outcome) in execution.tally.findings() {
-            if self.is_found(hazard) {
+            if self.is_found(hazard) || self.recurs_on_one_instance(hazard, &outcome) {
                 continue;
             }
-            let outcome = self.with_instances_named(hazard, outcome);
-            match (outcome.verdict, &outcome.finding) {
+            let named = self.with_instances_named(hazard, outcome.clone());
+            match (named.verdict, &named.finding) {
                 (Verdict::Found, Some(finding)) => self.campaign.announce(hazard, finding),
                 // What would pass as a warning must not fail the test as inconclusive.
                 (_, Some(finding)) if finding.severity == Severity::Warning => {
-                    self.partly_checked.push((None, (outcome.reason, "run the test again")));
+                    self.partly_checked.push((None, (named.reason, "run the test again")));
                     continue;
                 }
                 _ => {}
             }
-            self.seen.insert(hazard, outcome);
+            // Verdicts are ordered from the worst to the best.
+            if self.seen.get(&hazard).is_none_or(|known| outcome.verdict <= known.verdict) {
+                self.seen.insert(hazard, outcome);
+            }
         }
     }
 
@@ -204,8 +223,8 @@ impl<'a, P: Player> Search<'a, P> {
     /// is refused if no hold has counted and nothing was seen, and the check is "not checked" if a part of the search
     /// is missing. Lesser reservations, such as a shortened hold, leave it clean but "Partly checked".
     pub(super) fn outcome(&self, hazard: Hazard) -> Result<Outcome, Refusal> {
-        if let Some(outcome) = self.seen.get(&hazard) {
-            return Ok(outcome.clone());
+        if let Some((_, outcome)) = self.findings().find(|(seen, _)| *seen == hazard) {
+            return Ok(outcome);
         } else if self.campaign.runner.is_stopped() {
             return Ok(interrupted());
         } else if self.coverage.servers.is_empty() && self.seen.is_empty() {

@@ -1,5 +1,7 @@
 //! Which schedules are played, and in which order.
 
+use std::collections::BTreeSet;
+
 use super::execution::Execution;
 use super::holds::ExploredHold;
 use super::points::HoldPoint;
@@ -10,50 +12,60 @@ use crate::campaign::tally::ROUNDS;
 use crate::log::{Admission, HoldEnd, Until};
 use crate::{Disturbance, Schedule};
 
+/// A disturbance that the program is claimed to survive, with the [keys](Schedule::keys) that it may remove.
+pub(super) type Claim = (Disturbance, Vec<String>);
+
 /// What the holds of the usual requests have shown, on one instance or on one for each copy.
 #[derive(Default)]
-struct Pass {
+pub(super) struct Pass {
     explored: Vec<ExploredHold>,
     have_copies_overlapped: bool,
     has_follower_acted: bool,
 }
 
 impl<P: Player> Search<'_, P> {
+    /// The disturbances that the options ask for.
+    pub(super) fn claims_of_options(&self) -> BTreeSet<Claim> {
+        let options = self.campaign.options;
+        options.harness.disturbances.iter().map(|it| (*it, options.keys.clone())).collect()
+    }
+
     /// Plays the whole search. A web server or worker first gets all requests on one instance, which finds most races
-    /// without starting another, and also those of re-entrant locks. Then each copy gets an instance of its own. `keys`
-    /// has the patterns of the keys that a disturbance may remove.
-    pub(super) fn play_all(
-        &mut self,
-        holds: &mut Holds,
-        disturbances: &[Disturbance],
-        keys: &[String],
-    ) {
+    /// without starting another, and also those of re-entrant locks. Then each copy gets an instance of its own.
+    pub(super) fn play_all(&mut self, holds: &mut Holds, claims: BTreeSet<Claim>) {
         self.has_own_instances = false;
-        self.outlasted.clear();
+        self.claims = claims;
         self.find_idle_requests();
-        let mut passes = vec![self.play_stages(holds, disturbances, keys)];
-        if !self.is_over() && self.scale_out(holds) {
-            // A disturbance that loses a message lets the copies take turns, so their instances make no difference.
-            let mut disturbances = disturbances.to_vec();
-            disturbances.retain(|it| it.until() != Until::Lost);
-            passes.push(self.as_extension(|search| search.play_stages(holds, &disturbances, keys)));
-        }
+        let on_one = self.play_stages(holds);
+        self.play_on_own_instances(holds);
+        self.has_own_instances = self.pass_on_several.is_some();
+        let passes = Vec::from_iter([on_one].into_iter().chain(self.pass_on_several.take()));
         if !self.is_over() {
             self.require_overlap(&passes);
             self.require_overtaking(&passes);
         }
     }
 
+    /// Plays the pass in which each copy has an instance of its own, if that is still due and possible, and returns
+    /// whether it has. The pass on one instance can go on afterwards.
+    pub(super) fn play_on_own_instances(&mut self, holds: &mut Holds) -> bool {
+        let is_due = !self.has_own_instances && self.pass_on_several.is_none() && !self.is_over();
+        if !is_due || !self.scale_out(holds) {
+            return false;
+        }
+        let played_on_one = std::mem::take(&mut holds.played);
+        self.pass_on_several = Some(self.as_extension(|search| search.play_stages(holds)));
+        holds.played = played_on_one;
+        holds.have_passed_on_several = self.seen.is_empty();
+        self.has_own_instances = false;
+        true
+    }
+
     /// Plays the stages of one pass, those likeliest to show a race first: the holds right before and after the lease,
-    /// lockstep, and all other holds. Variants of these holds follow: with a held waiter, with each disturbance, until
-    /// the waiters give up, and with the requests that have only appeared in these runs.
-    fn play_stages(
-        &mut self,
-        holds: &mut Holds,
-        disturbances: &[Disturbance],
-        keys: &[String],
-    ) -> Pass {
-        self.begin_holds(holds);
+    /// lockstep, and all other holds. Variants of these holds follow: among a copy's own threads, with a held waiter,
+    /// with each disturbance, until the waiters give up, and with the requests that have only appeared in these runs.
+    fn play_stages(&mut self, holds: &mut Holds) -> Pass {
+        self.announce_holds(holds);
         let mut executions = Vec::new();
         self.play_holds(holds, Priority::AroundLease, &mut executions);
         if self.is_over() {
@@ -78,9 +90,13 @@ impl<P: Player> Search<'_, P> {
             self.confirm(execution, ROUNDS);
         }
         executions.retain(|execution| execution.void.is_none());
+        self.as_extension(|search| search.race_own_threads(holds, &explored));
         self.hold_one_waiter(&explored);
-        for disturbance in disturbances {
-            self.disturb(*disturbance, &explored, keys);
+        for (disturbance, keys) in self.claims.clone() {
+            // A disturbance that loses a message lets the copies take turns, so their instances make no difference.
+            if !self.has_own_instances || disturbance.until() != Until::Lost {
+                self.disturb(disturbance, &explored, &keys);
+            }
         }
         self.outlast_waiters(holds, &explored);
         self.as_extension(|search| search.hold_branch_requests(holds));
@@ -134,7 +150,9 @@ impl<P: Player> Search<'_, P> {
         let is_stuck = |hold: &&ExploredHold| hold.hold_end == Some(HoldEnd::Stuck);
         let on_instances = passes.get(1).map_or(&[][..], |pass| &pass.explored);
         let is_made_up_for = |stuck: &ExploredHold| {
-            on_instances.iter().any(|hold| hold.point.is_like(&stuck.point) && !is_stuck(&hold))
+            on_instances
+                .iter()
+                .any(|hold| hold.point.place() == stuck.point.place() && !is_stuck(&hold))
         };
         let all = passes.iter().rev().flat_map(|pass| &pass.explored);
         let Some(stuck) =

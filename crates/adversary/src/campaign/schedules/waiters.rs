@@ -141,9 +141,10 @@ impl<P: Player> Search<'_, P> {
     /// Spares later parts of the test the wait for a copy that has not gone on without the lock.
     fn note_harmless_waiter(&mut self, lock: usize, execution: &Execution) {
         // A waiter that is still trying, or has simply left, would do the same on an instance of its own. One that has
-        // fallen silent may have gone on without the lock, and wait for a mutex of the holder's instance.
+        // fallen silent may have gone on without the lock, and wait for a mutex of the holder's instance. And one
+        // that has left its own instance may have changed what it would share with the holder on one.
         let is_harmless = match execution.hold_end {
-            Some(HoldEnd::Ended) => !execution.may_have_ignored_denial,
+            Some(HoldEnd::Ended) => !execution.may_have_ignored_denial && !self.has_own_instances,
             Some(_) | None => execution.is_waiter_still_trying,
         };
         let leader = execution.schedule.leader;

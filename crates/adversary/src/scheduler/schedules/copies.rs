@@ -281,6 +281,10 @@ impl Copies {
             run.note(latest, Scheduling::Restarted);
             run.restart(latest);
         } else {
+            // A thread that has lost its token cannot release. The next copy must still end, so that the check is run.
+            if self.schedule.is_among_own_threads() {
+                run.expire_left_keys(latest);
+            }
             self.admit(next, run);
         }
         None

@@ -11,7 +11,7 @@ use super::waiting::WaitDetector;
 use super::{QUIET, SETTLING, SLOWDOWN};
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
-use crate::log::{Call, Entry, Event, Held, HoldEnd, MS, Micros, REDIS, Scheduling, Until};
+use crate::log::{Call, Effect, Entry, Event, Held, HoldEnd, MS, Micros, REDIS, Scheduling, Until};
 use crate::schedule::{Rule, Target};
 use crate::scheduler::{Decision, Message, Point, RunState};
 use crate::{Profile, Role};
@@ -34,6 +34,8 @@ pub(super) struct Hold {
     pub(super) others_admitted: Option<Micros>,
     pub(super) end: Option<HoldEnd>,
     has_hung_up: bool,
+    /// When a lock was first granted during a hold that waits for that.
+    granted: Option<Micros>,
     /// The detectors that tell when the held copy waits, and when each of the others does.
     own: WaitDetector,
     others: BTreeMap<usize, WaitDetector>,
@@ -51,6 +53,7 @@ impl Hold {
             others_admitted: None,
             end: None,
             has_hung_up: false,
+            granted: None,
             own: WaitDetector::default(),
             others: BTreeMap::new(),
         }
@@ -67,8 +70,15 @@ impl Hold {
         run: &mut RunState,
     ) -> Decision {
         let is_reply = matches!(self.rule.target, Target::Reply(_));
+        let is_target = self.is_target(copies, message, call);
         match message.point {
-            _ if !self.is_target(copies, message, call) => return self.slow_down(message, run),
+            // The new holder must not finish before the held thread has gone on.
+            Point::Arrival
+                if !is_target && self.granted.is_some() && call.role != Some(Role::Acquire) =>
+            {
+                return Decision::Hold(run.now() + SLOWDOWN * SETTLING);
+            }
+            _ if !is_target => return self.slow_down(message, run),
             Point::Arrival if is_reply => return Decision::Intercept,
             Point::Sending => return Decision::Deliver,
             Point::Arrival | Point::Reply => {}
@@ -189,6 +199,13 @@ impl Hold {
 
     /// Shows a new entry of the log to the detector of each copy.
     pub(super) fn see(&mut self, copies: &Copies, entry: &Entry) {
+        let is_grant = entry
+            .event
+            .request()
+            .is_some_and(|it| it.role() == Some(Role::Acquire) && it.effect() == Effect::Added);
+        if is_grant && self.began.is_some() && self.rule.until == Until::OwnThreadHasLock {
+            self.granted.get_or_insert(entry.at);
+        }
         for detector in self.others.values_mut().chain([&mut self.own]) {
             detector.see(entry, &copies.play.profile);
         }
@@ -223,12 +240,23 @@ impl Hold {
         }
         match (self.rule.until, self.others_admitted) {
             (Until::Elapsed(time), _) => self.end = (now > began + time).then_some(HoldEnd::TimeUp),
+            (Until::OwnThreadHasLock, _) => self.end = self.end_after_grant(copies, began, run),
             (_, None) if now > began + SETTLING => self.let_others_in(copies, run),
             (until, Some(admitted)) if may_analyse || until != Until::WaitersGiveUp => {
                 self.end = self.reason_to_end(copies, admitted, run);
             }
             _ => {}
         }
+    }
+
+    /// Ends a hold once another thread of its copy has had the time to note its grant, or if no grant comes.
+    fn end_after_grant(&self, copies: &Copies, began: Micros, run: &RunState) -> Option<HoldEnd> {
+        if let Some(granted) = self.granted {
+            return (run.now() > granted + SETTLING).then_some(HoldEnd::Granted);
+        }
+        let is_over = self.own.is_silent(&copies.play.profile, run)
+            || run.now() > began + copies.time_limit();
+        is_over.then_some(HoldEnd::TimeUp)
     }
 
     /// Why the hold should end now, if it should. Usually it ends when nothing more can happen without the held
@@ -292,7 +320,7 @@ impl Hold {
             let gap = profile.baseline(*copy).gap;
             let is_silent = run.now() > detector.last_progress + QUIET + SLOWDOWN * gap;
             has_entered_section
-                && (section.calls.is_empty() || is_silent && detector.awaits_answer(run))
+                && (section.calls.is_empty() || is_silent && detector.is_blocked(profile, run))
         };
         if self.others.iter().any(needs_holder) {
             return Some(HoldEnd::GoesOn);

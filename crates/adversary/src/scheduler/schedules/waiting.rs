@@ -9,8 +9,7 @@ use std::collections::BTreeMap;
 use super::copies::Copies;
 use super::{QUIET, SLOWDOWN};
 use crate::guesses::template::digest;
-use crate::log::{Answer, Call, Effect, Entry, HoldEnd, Key, MS, Micros, Request, SECOND, calls};
-use crate::profile::baseline::Baseline;
+use crate::log::{Answer, Call, Effect, Entry, HoldEnd, Key, MS, Micros, Request, SECOND};
 use crate::scheduler::RunState;
 use crate::{Profile, Role};
 
@@ -43,7 +42,9 @@ pub(super) struct WaitDetector {
     is_attempt_due: bool,
     /// Whether the copy has sent its latest request more often than usual. That is no progress.
     repeats_request: bool,
-    /// Whether Redis may keep the reply to the copy's latest request back, as for `BLPOP`.
+    /// Since its last progress: whether the copy has repeated a request whose answer another copy may change, and whether
+    /// it has sent one that blocks until then, such as `BLPOP`.
+    polls: bool,
     blocks: bool,
     /// Whether a request is queued behind the held one.
     pub(super) is_queued: bool,
@@ -105,7 +106,7 @@ impl WaitDetector {
         if let Some(request @ Request { part: Some((lock, _)), .. }) = event.request() {
             self.see_lock_request(request, *lock, is_own);
         } else if let Some(call) = event.call().filter(|call| is_own && !profile.is_idle(call)) {
-            self.see_call(call, *at, usual);
+            self.see_call(call, *at, profile);
         } else if is_own
             && event.line().is_some_and(|line| usual.marks.lines.contains(&digest(line)))
         {
@@ -131,24 +132,41 @@ impl WaitDetector {
     /// Decides whether a request of the followed copy is progress. It is not if the copy has sent it more often than it
     /// does alone, as when it polls. But its first request after the lock was freed always is. Behind a shared proxy,
     /// only an attempt on the lock shows that this request comes from the waiter.
-    fn see_call(&mut self, call: &Call, at: Micros, usual: &Baseline) {
+    fn see_call(&mut self, call: &Call, at: Micros, profile: &Profile) {
+        let usual = profile.baseline(self.copy);
         let count = self.counts.entry(call.kind()).or_default();
         *count += 1;
         let limit = usual.counts.get(&call.kind()).unwrap_or(&1) * self.sharing_copies.unwrap_or(1);
         let is_from_waiter = self.sharing_copies.is_none() || call.role == Some(Role::Acquire);
         let follows_release = self.is_attempt_due && is_from_waiter;
         self.is_attempt_due &= !follows_release;
-        self.blocks = call.blocks;
         self.repeats_request = *count > limit && !follows_release;
+        let may_wait_for_copy = match call.role {
+            Some(role) => role != Role::Renew,
+            None => profile.baselines.iter().any(|it| it.may_end_wait(call)),
+        };
         if !self.repeats_request {
             self.last_progress = at;
         }
+        if may_wait_for_copy || !self.repeats_request {
+            self.polls = self.repeats_request;
+            self.blocks = call.blocks && may_wait_for_copy;
+        }
     }
 
-    /// Whether a request of any copy since we began to follow this one is still unanswered by a server of `--via`, as
-    /// when it waits for a locked row.
-    pub(super) fn awaits_answer(&self, run: &RunState) -> bool {
-        calls(run.log.between(self.since, run.now())).any(|call| call.answer == Answer::Pending)
+    /// The requests that the copy has sent since we began to follow it, and that a server of `--via` has yet to answer.
+    fn unanswered<'a>(&self, run: &'a RunState) -> impl Iterator<Item = (Micros, &'a Call)> {
+        let own = run.log.between(self.since, run.now()).iter().filter(|it| self.is_own(it.copy));
+        own.filter_map(|it| {
+            Some((it.at, it.event.call().filter(|call| call.answer == Answer::Pending)?))
+        })
+    }
+
+    /// Whether a server of `--via` keeps the copy waiting for longer than when it runs alone, as for a locked row.
+    pub(super) fn is_blocked(&self, profile: &Profile, run: &RunState) -> bool {
+        let usual = profile.baseline(self.copy);
+        self.unanswered(run)
+            .any(|(sent, call)| !profile.is_idle(call) && usual.is_overdue(call, run.now() - sent))
     }
 
     /// Whether the copy has been denied the same key more than once, so that it is retrying in a loop.
@@ -160,7 +178,7 @@ impl WaitDetector {
     /// more evidence is needed. Only an unanswered query gets some more time. Another thread of a job may also sleep
     /// through what is usually the time of the held thread's requests, and is awaited too.
     pub(super) fn is_silent(&self, profile: &Profile, run: &RunState) -> bool {
-        let margin = if self.awaits_answer(run) { QUIET } else { 0 };
+        let margin = if self.unanswered(run).next().is_some() { QUIET } else { 0 };
         let usual = profile.baseline(self.copy);
         let may_be_asleep =
             !profile.is_service() && run.now() < usual.end_of_sleep(self.began, self.last_progress);
@@ -183,8 +201,9 @@ impl WaitDetector {
         {
             return Some(HoldEnd::Denied(lock));
         }
-        let is_blocked = self.awaits_answer(run);
-        let polls = self.repeats_request && newly_locked.is_empty();
+        let is_blocked = self.is_blocked(profile, run);
+        let [polls, repeats] =
+            [self.polls, self.repeats_request].map(|it| it && newly_locked.is_empty());
         // A worker's client that polls or blocks may only be waiting for a job that is stuck. Behind a web server's shared
         // proxy, such a request may be of another copy.
         let harness = &profile.harness;
@@ -194,8 +213,11 @@ impl WaitDetector {
         let margin = if is_explained { QUIET } else { UNEXPLAINED };
         let limit = profile.baseline(self.copy).longest_silence() + margin;
         // The client of a web server has ended, and nothing shows that its request still waits.
-        let is_done =
-            run.copies[self.copy].exit.is_some() && !is_explained && !polls && denial.is_none();
+        let may_wait = is_explained
+            || repeats
+            || denial.is_some()
+            || self.unanswered(run).any(|(_, call)| !profile.is_idle(call));
+        let is_done = run.copies[self.copy].exit.is_some() && !may_wait;
         let why = match (is_blocked, is_done) {
             (true, _) => HoldEnd::Blocked,
             (false, true) => HoldEnd::Ended,
