@@ -15,7 +15,7 @@ jobs:
       matrix:
         stage: [
           lint, api, search, large-search, seeds, agreement, guarantees, exclusion, reductions, upgrades, jobs, laws,
-          test-1, test-2, commands-1, commands-2, without-servers, card-lint, card-1, card-2, copies, compare-1,
+          test-1, test-2, commands-1, commands-2, without-servers, card-lint, card-1, card-2, clocks, copies, compare-1,
           compare-2, services-1, services-2, clients, races-1, races-2, races-3, playground, slurm, packages, wheel,
           audit
           ]

@@ -27,6 +27,8 @@ RUN = "tests/card/run"
 MODES = {"readme": "as the README uses it", "careful": "with care"}
 # How often a test is run if it stays inconclusive, as it does on a busy machine.
 TRIES = 3
+# With the patience of real time, so that the verdicts can be compared.
+VIRTUAL_TIME = ["--virtual-time", "--patience", "10s"]
 
 
 class CardError(Exception):
@@ -210,9 +212,11 @@ def test_report(
     return report
 
 
-def run_test(program: Path, library: Library, mode: str, logs: bool) -> list[dict[str, Any]]:
+def run_test(
+    program: Path, library: Library, mode: str, logs: bool, options: list[str]
+) -> list[dict[str, Any]]:
     saved = BUILD / "runs" / library.name / mode
-    arguments = ["--nodes", str(library.nodes), "--", RUN, library.name, mode]
+    arguments = [*options, "--nodes", str(library.nodes), "--", RUN, library.name, mode]
     report = test_report(
         program,
         saved,
@@ -290,13 +294,15 @@ def store(
     results["hazards"] = {name: results["hazards"][name] for name in used}
 
 
-def judge(program: Path, library: Library, results: Results, write: bool, logs: bool) -> list[str]:
-    """Tests both modes, and returns the problems. With `write`, stores a result that has none."""
+def judge(arguments: argparse.Namespace, library: Library, results: Results) -> list[str]:
+    """Tests both modes, and returns the problems. With --write, stores a result that has none."""
+    program, write = arguments.program, arguments.write
+    options = VIRTUAL_TIME if arguments.virtual_time else []
     output_of(RUN, library.name, "--build")
     if problems := misplaced_notes(library):
         return problems
     stored = results["libraries"].get(library.name)
-    runs = {mode: run_test(program, library, mode, logs) for mode in MODES}
+    runs = {mode: run_test(program, library, mode, arguments.logs, options) for mode in MODES}
     for mode, hazards in runs.items():
         verdicts = {hazard["name"]: hazard["verdict"] for hazard in hazards}
         problems += unexplained(library, mode, verdicts)
@@ -429,7 +435,9 @@ def main() -> int:
     names = [library.name for library in libraries]
     parser = argparse.ArgumentParser(prog=".ci/card", description=__doc__)
     parser.add_argument("program", metavar="PROGRAM", type=find_program, help="a `leasehold`")
-    parser.add_argument("--write", action="store_true", help="store the results and the report")
+    purpose = parser.add_mutually_exclusive_group()
+    purpose.add_argument("--write", action="store_true", help="store the results and the report")
+    purpose.add_argument("--virtual-time", action="store_true", help="compare the two clocks")
     parser.add_argument("--no-tests", action="store_true", help="only check the report's text")
     parser.add_argument("--logs", action="store_true", help="keep the logs for .ci/diagnose")
     parser.add_argument(
@@ -457,7 +465,7 @@ def main() -> int:
         if arguments.no_tests or arguments.names and library.name not in arguments.names:
             continue
         try:
-            problems = judge(arguments.program, library, results, arguments.write, arguments.logs)
+            problems = judge(arguments, library, results)
         except (CardError, subprocess.CalledProcessError) as error:
             problems = [str(error)]
         failed |= bool(problems)

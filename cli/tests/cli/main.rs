@@ -99,6 +99,8 @@ mod test_secrets;
 mod test_services;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_traffic;
+#[cfg(all(feature = "servers", target_os = "linux", target_arch = "x86_64"))]
+mod test_virtual_time;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_workers;
 mod validate;

@@ -96,6 +96,7 @@ pub use results::{
 };
 pub use runtime::{Backend, CopyHandle, Endpoints, MAX_EVENTS, Runtime, Servers};
 pub use schedule::Schedule;
+pub use scheduler::limits::Growing;
 pub use scheduler::{Control, Order};
 
 /// The most servers of a run.

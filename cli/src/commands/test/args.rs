@@ -117,12 +117,16 @@ pub(super) struct Settings {
     /// The port of the first server, for a program with a fixed address; runs then take turns
     #[arg(long, value_parser = clap::value_parser!(u16).range(..=65_000), help_heading = "Runs")]
     pub(super) port: Option<u16>,
-    /// How long the program gets to give up on a lock that is taken or unreachable [default: 10s]
+    /// Skip the time in which everything sleeps, so that a long TTL costs little. Needs Linux on x86-64
+    #[arg(long, help_heading = "Runs")]
+    pub(super) virtual_time: bool,
+    /// How long the program gets to give up on a lock that is taken or unreachable [default: 10s;
+    /// in virtual time, at least 5 TTLs]
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     #[arg(help_heading = "Runs")]
     pub(super) patience: Option<Duration>,
     /// End a run after this time. No scenario waits for a TTL above a quarter of it, or with --for
-    /// above all of it [default: 5m]
+    /// above all of it [default: 5m; in virtual time, at least 30 TTLs]
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     #[arg(help_heading = "Runs")]
     pub(super) timeout: Option<Duration>,
@@ -275,6 +279,7 @@ impl Settings {
             master_name: self.master_name.or(file.master_name),
             jobs: self.jobs.or(file.jobs),
             port: self.port.or(file.port),
+            virtual_time: self.virtual_time || file.virtual_time,
             patience: self.patience.or(file.patience),
             timeout: self.timeout.or(file.timeout),
             server: self.server.or(file.server),

@@ -137,9 +137,10 @@ impl CopyProcess {
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut load, mut sampling) = (Load::default(), interval(load::INTERVAL));
         sampling.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let run = handle.for_output();
         loop {
             tokio::select! {
-                _ = sampling.tick(), if output.log.is_some() => {
+                _ = async { run.awake().await; sampling.tick().await }, if output.log.is_some() => {
                     self.job.iter().for_each(|job| handle.was_busy(load.busy_time(job)));
                 }
                 Ok(bytes) = self.terminal.read() => output.add(&bytes),

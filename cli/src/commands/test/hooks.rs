@@ -4,6 +4,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::time::Duration;
 
 use leasehold_adversary::{Endpoints, Verified};
+use leasehold_virtual_time::RealSpeed;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
@@ -93,6 +94,7 @@ impl Hooks<'_> {
             output: &file,
             exits,
         };
+        let _may_use_any_server = RealSpeed::with_peers();
         let index = jobs.len();
         jobs.push(self.environment.start(&launch).map_err(system("starting a shell"))?);
         let status = tokio::time::timeout(self.commands.limit, jobs[index].command_ended()).await;

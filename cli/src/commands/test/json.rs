@@ -30,6 +30,7 @@ pub(super) struct Json<'a> {
     explored: Option<Explored>,
     schedules: Option<&'a Coverage>,
     runs: usize,
+    virtual_time: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     description: Option<&'a Described>,
 }
@@ -144,6 +145,7 @@ pub(super) fn of<'a>(summary: &Summary<'a>) -> Json<'a> {
         explored: results.explored,
         schedules: results.coverage.as_ref(),
         runs: results.runs,
+        virtual_time: summary.test.settings.virtual_time,
         description: summary.described,
     }
 }

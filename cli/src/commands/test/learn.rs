@@ -19,7 +19,7 @@ use crate::report::{Level, Report, coloured};
 use crate::secrets::program;
 
 /// The options of `test` that say how to start a program, and how to see its work.
-const SHARED: [&str; 13] = [
+const SHARED: [&str; 14] = [
     "service_time",
     "nodes",
     "work",
@@ -29,6 +29,7 @@ const SHARED: [&str; 13] = [
     "master_name",
     "jobs",
     "port",
+    "virtual_time",
     "patience",
     "timeout",
     "server",
@@ -80,6 +81,7 @@ impl FromArgMatches for ProgramArgs {
             master_name: all(matches, "master_name").pop(),
             jobs: all(matches, "jobs").pop(),
             port: all(matches, "port").pop(),
+            virtual_time: matches.get_flag("virtual_time"),
             patience: all(matches, "patience").pop(),
             timeout: all(matches, "timeout").pop(),
             server: all(matches, "server").pop(),

@@ -57,7 +57,9 @@ impl Load {
 }
 
 fn ready_time(schedstat: &str) -> Duration {
-    let fields = schedstat.split_whitespace().take(2);
+    // Waiting for a CPU, the second field, takes no virtual time.
+    let count = if leasehold_virtual_time::is_on() { 1 } else { 2 };
+    let fields = schedstat.split_whitespace().take(count);
     Duration::from_nanos(fields.filter_map(|field| field.parse::<u64>().ok()).sum())
 }
 

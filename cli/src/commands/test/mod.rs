@@ -33,6 +33,7 @@ mod termination;
 mod text;
 mod variables;
 mod via;
+mod virtual_time;
 mod worker;
 
 use std::path::PathBuf;

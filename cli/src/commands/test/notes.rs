@@ -118,6 +118,10 @@ impl Summary<'_> {
             }));
         }
         notes.extend(self.note_on_failovers());
+        notes.extend(self.test.settings.virtual_time.then(|| {
+            "time was virtual, but a database's own clock and the times of files were not"
+                .to_owned()
+        }));
         let has_failed_fast =
             self.args.fail_fast && self.entries.iter().any(|entry| entry.is_error());
         notes.extend(table::gap(self.results).filter(|_| !has_failed_fast));

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use leasehold_adversary::{Hazard, PlanFile, Results, Scope};
 
@@ -133,7 +134,8 @@ pub(super) fn save(
         let Some(finding) = &outcome.finding else { continue };
         let lock = results.lock_of(hazard, finding).map_or("", |lock| &lock.pattern);
         let plan = PlanFile::new(hazard, test.nodes(), lock, work.as_deref(), &finding.plan)
-            .for_service(test.settings.service_time.filter(|_| results.profile.is_service()));
+            .for_service(test.settings.service_time.filter(|_| results.profile.is_service()))
+            .with_patience(results.grown_patience.map(|it| Duration::from_micros(it as u64)));
         let suffix = if scope == Scope::AllowedLocks { "-allowed" } else { "" };
         let file = folder.join(format!("{hazard}{suffix}.toml"));
         match write(&file, &plan.to_string()) {

@@ -16,12 +16,14 @@ use super::logs::Keeper;
 use super::other_servers::{Consent, OtherServers, Watch, has_used_redis};
 use super::progress::Display;
 use super::selection::Test;
+use super::virtual_time;
 use super::worker::{self, Message};
 use crate::exit::Failure;
 use crate::secrets::program::masked_line;
 use crate::servers::job::child::this_program;
 
 const POLL: Duration = Duration::from_millis(50);
+const CLEAN_UP: Duration = Duration::from_secs(10);
 /// The pause between two looks at the connections of a run. It is also at least as long as the last look.
 const WATCH: Duration = Duration::from_millis(3);
 /// A question may cut a run short, so its repetition is watched too. But a service may have new addresses for ever.
@@ -46,6 +48,15 @@ struct Worker {
     lines: Receiver<String>,
     /// That of its servers, which cannot change.
     pose: Option<Pose>,
+}
+
+impl Worker {
+    /// Lets the worker clean up, and kills it if its clock does not let it finish that.
+    fn end(&mut self) {
+        self.child.stdin = None;
+        while self.lines.recv_timeout(CLEAN_UP).is_ok() {}
+        let _ = self.child.kill();
+    }
 }
 
 impl Drop for Worker {
@@ -81,7 +92,8 @@ impl<'a> Workers<'a> {
 
     fn start(&self, order: &Order) -> io::Result<Worker> {
         let mut command = this_program()?;
-        command.args([worker::NAME, "--"]).args(&self.test.command);
+        command.arg(worker::NAME).args(self.test.settings.virtual_time.then_some("--virtual-time"));
+        command.arg("--").args(&self.test.command);
         command.current_dir(self.test.directory());
         command.envs(&self.test.variables).envs(&self.live_output.variables);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
@@ -126,7 +138,16 @@ impl<'a> Workers<'a> {
         let mut has_started = false;
         let mut was_stopped = false;
         let mut deadline = None;
+        let real_limit = virtual_time::real_limit(&self.test.settings);
         let last = loop {
+            if let Some(limit) = real_limit.filter(|limit| began.elapsed() > *limit) {
+                worker.end();
+                return Err(virtual_time::too_slow(limit));
+            }
+            if has_started && (real_limit.is_none() || began.elapsed() > virtual_time::TIME_ON_CORE)
+            {
+                started();
+            }
             let mut pause = POLL;
             if let Some(watch) = &mut watch {
                 let before = leasehold_rig::now();
@@ -140,7 +161,6 @@ impl<'a> Workers<'a> {
             match worker.lines.recv_timeout(pause).map(|line| serde_json::from_str(&line).ok()) {
                 Ok(Some(Message::Started)) => {
                     has_started = true;
-                    started();
                 }
                 Ok(Some(Message::Ended(log)))
                     if log.end == End::Interrupted && worker.child.stdin.is_none() =>
@@ -184,6 +204,13 @@ impl Player for Workers<'_> {
         let mut worker = kept.map_or_else(|| self.start(&order), Ok).map_err(system)?;
         let is_watched =
             order.is_first || order.is_checked() && !self.has_checked.swap(true, Ordering::Relaxed);
+        // In virtual time, each connection to another server is refused before it is made.
+        let is_virtual = self.test.settings.virtual_time;
+        let is_watched = is_watched && !is_virtual;
+        if is_virtual && order.play.is_none() && !order.is_first {
+            // Two runs that are to meet must start together, since little more than their start takes any time.
+            started();
+        }
         let last =
             self.follow(&mut worker, &order, usize::from(is_watched) * WATCHED_RUNS, started)?;
         match last {

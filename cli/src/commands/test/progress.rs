@@ -11,13 +11,17 @@ use indicatif::{ProgressBar, ProgressState};
 use leasehold_adversary::{CommandWords, Progress, SECOND};
 
 use super::selection::Test;
+use super::virtual_time;
 use crate::exit::print_notice;
 use crate::layout::bar;
 
 /// An undisturbed run that is this late may never end.
 const LONG: Duration = Duration::from_secs(10);
+/// A test in real time that expects to take more seconds than this suggests virtual time.
+const SLOW: u64 = 60;
 
 pub(super) struct Display {
+    is_virtual: bool,
     bar: ProgressBar,
     /// The name with which lines begin, or `None` with `--quiet`.
     command: Option<&'static str>,
@@ -48,6 +52,7 @@ impl Display {
             },
         ));
         let display = Display {
+            is_virtual: settings.virtual_time,
             bar,
             command,
             service_time: settings.service_time,
@@ -125,7 +130,17 @@ impl Display {
     }
 
     fn expect(&self, seconds: u64) {
+        // The estimates are times of sleep, which virtual time skips.
+        if self.is_virtual {
+            return;
+        }
         self.end.store(self.bar.elapsed().as_secs() + seconds, Ordering::Relaxed);
+        if seconds > SLOW && virtual_time::IS_SUPPORTED {
+            self.say_once(
+                "this will take more than a minute; --virtual-time skips the waiting",
+                "",
+            );
+        }
     }
 
     fn say_once(&self, subject: &str, rest: &str) {

@@ -92,7 +92,9 @@ impl Summary<'_> {
                 )
             }
             Refusal::Failed(_) => {
-                let limit = humantime::format_duration(self.test.settings.timeout());
+                let limit = humantime::format_duration(std::time::Duration::from_micros(
+                    self.results.timeout as u64,
+                ));
                 let advice = if settings.service_time.is_some() {
                     "raise --timeout"
                 } else if settings.worker.is_some() {
@@ -123,7 +125,9 @@ impl Summary<'_> {
                  caches (go test -count=1)",
             ),
             Refusal::NeverConnects => {
-                let limit = humantime::format_duration(self.test.settings.timeout());
+                let limit = humantime::format_duration(std::time::Duration::from_micros(
+                    self.results.timeout as u64,
+                ));
                 return Some((
                     format!(
                         "the undisturbed run did not end within {limit}, and never connected to the servers"

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use leasehold_adversary::{Backend, Micros, Options, Pose, Servers, Task};
+use leasehold_adversary::{Backend, Growing, Micros, Options, Pose, Servers, Task};
 use leasehold_world::counted;
 
 use super::args::{Settings, TestArgs};
@@ -128,6 +128,10 @@ impl Test {
             service_time: settings.service_time.map(|time| time.as_micros() as Micros),
             patience: settings.patience().as_micros() as Micros,
             timeout: settings.timeout().as_micros() as Micros,
+            growing: Growing {
+                patience: settings.virtual_time && settings.patience.is_none(),
+                timeout: settings.virtual_time && settings.timeout.is_none(),
+            },
             task: match settings.explore {
                 _ if self.is_replay() => Task::Replay(files.collect()),
                 Some(depth) => Task::Explore(depth.into()),
@@ -148,9 +152,17 @@ impl Test {
             let service_time = self.settings.service_time.or(saved_time);
             let has_more = plan.file.is_race() && plan.file.copies > 2;
             let copies = self.settings.copies.or(has_more.then_some(plan.file.copies as u8));
-            let key = (nodes, work.clone(), service_time, copies);
+            let patience = self.settings.patience.or(plan.file.patience);
+            let key = (nodes, work.clone(), service_time, copies, patience);
             let test = tests.entry(key).or_insert_with(|| Test {
-                settings: Settings { nodes, work, service_time, copies, ..self.settings.clone() },
+                settings: Settings {
+                    nodes,
+                    work,
+                    service_time,
+                    copies,
+                    patience,
+                    ..self.settings.clone()
+                },
                 ..self.clone()
             });
             test.plans.push(plan);

@@ -273,6 +273,7 @@ impl<'a> Summary<'a> {
         let mut words = vec!["leasehold test".to_owned()];
         words.extend(self.test.name.clone());
         words.push(format!("--replay {}", shell_word(entry.plan_file?)));
+        words.extend(settings.virtual_time.then(|| "--virtual-time".to_owned()));
         let time = |time| shell_argument(humantime::format_duration(time).to_string());
         let options = [
             ("project", project.as_deref().map(shell_word)),

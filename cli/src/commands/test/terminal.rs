@@ -3,6 +3,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io;
+use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
 
 use rustix::fs::OFlags;
@@ -32,6 +33,7 @@ impl Terminal {
         modes.output_modes.remove(OutputModes::OPOST);
         tcsetattr(&theirs, OptionalActions::Now, &modes)?;
         ioctl_fionbio(&ours, true)?;
+        leasehold_virtual_time::watch_terminal(ours.as_fd())?;
         Ok(Terminal { ours: Receiver::from_owned_fd_unchecked(ours)?, theirs })
     }
 

@@ -10,12 +10,14 @@ use std::process::ExitCode;
 
 use leasehold_adversary::{End, Log, Order, Runtime, Servers};
 use leasehold_rig::RigError;
+use leasehold_virtual_time::RealSpeed;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::LocalSet;
 
 use super::hooks::Commands;
 use super::session::Session;
+use super::virtual_time;
 use crate::exit::Failure;
 use crate::servers::job::signals::Signals;
 
@@ -24,6 +26,9 @@ pub(super) const NAME: &str = "test-run";
 /// Options of the hidden subcommand.
 #[derive(clap::Args, Debug)]
 pub(crate) struct RunArgs {
+    /// Run in virtual time
+    #[arg(long)]
+    virtual_time: bool,
     /// The command and its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
@@ -48,6 +53,9 @@ pub(crate) fn play_one_run(args: &RunArgs) -> ExitCode {
     #[cfg(target_os = "linux")]
     let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::CONT));
     let result = read_request().and_then(|request| {
+        if args.virtual_time {
+            virtual_time::enter()?;
+        }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.map_err(system("creating a tokio runtime"))?.block_on(play(args, request))
     });
@@ -66,6 +74,10 @@ fn read_request() -> Result<Request, Failure> {
 }
 
 pub(super) fn send(message: &Message) {
+    let _reader_is_outside = RealSpeed::begin();
+    // After a refusal, a log shows only what killing the program has caused.
+    let refusal = virtual_time::refusal().map(Message::Invalid);
+    let message = refusal.as_ref().unwrap_or(message);
     // If `test` is gone, only the clean-up matters.
     let _ = serde_json::to_string(message).map(|line| writeln!(io::stdout(), "{line}"));
 }
@@ -101,6 +113,7 @@ async fn play(args: &RunArgs, (servers, commands, mut order): Request) -> Result
                 return Ok(log);
             }
             send(&Message::Ended(Box::new(log)));
+            let _sender_is_outside = RealSpeed::begin();
             tokio::select! {
                 Some((_, _, next)) = requests.recv() => order = next,
                 _ = interruption.changed() => return Ok(Log { end: End::Interrupted, ..Log::default() }),

@@ -44,7 +44,7 @@ use crate::oracles::judgement::judge;
 use crate::oracles::requirements::Program;
 use crate::profile::play::Play;
 use crate::results::{Outcome, Results, Scope, Verdict};
-use crate::{Allowance, Harness, Hazard, PlanFile, Profile};
+use crate::{Allowance, Growing, Harness, Hazard, PlanFile, Profile};
 use runner::Runner;
 pub use runner::{Player, Progress};
 use tally::{Tally, interrupted};
@@ -71,6 +71,8 @@ pub struct Options {
     pub service_time: Option<Micros>,
     /// The time limit of each run, which is extended for a service. It also limits the TTLs that scenarios wait for.
     pub timeout: Micros,
+    /// The limits that grow with the program's TTL.
+    pub growing: Growing,
     /// What the user has put around the command.
     pub harness: Harness,
     /// The cluster or Sentinel that the user has said the client needs.
@@ -112,7 +114,9 @@ pub fn test_if<P: Player>(
 ) -> Result<Results, P::Error> {
     let campaign = Campaign::new(player, options);
     let results = campaign.run(is_suitable);
-    Ok(Results { runs: campaign.runner.finish()?, ..results })
+    let grown_patience = Some(campaign.runner.patience()).filter(|it| *it > options.patience);
+    let timeout = campaign.runner.timeout();
+    Ok(Results { grown_patience, timeout, runs: campaign.runner.finish()?, ..results })
 }
 
 /// One test of one program, with all its runs.
@@ -236,7 +240,7 @@ impl<'a, P: Player> Campaign<'a, P> {
             allowed: &self.options.allowed,
             service_time: self.options.service_time,
             work: self.options.work.as_deref(),
-            patience: self.options.patience,
+            patience: self.runner.patience(),
             servers: self.options.servers,
             has_copies: self.runner.has_copies(),
             harness: Some(&self.options.harness),
@@ -251,7 +255,7 @@ impl<'a, P: Player> Campaign<'a, P> {
     /// The longest TTL whose expiry a scenario waits for, which follows from `--timeout`. If the user's checks take the
     /// place of steps of work, none is waited for, because no late work would show.
     pub(crate) fn longest_ttl(&self, profile: &Profile) -> Micros {
-        if profile.ignores_work { 0 } else { longest_ttl(profile, self.options.timeout) }
+        if profile.ignores_work { 0 } else { longest_ttl(profile, self.runner.timeout()) }
     }
 }
 

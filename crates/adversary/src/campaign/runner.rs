@@ -1,15 +1,15 @@
 //! Runs the program many times at once, within limits.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
 
 use super::tally::ROUNDS;
 use crate::log::{End, Log, Micros};
 use crate::oracles::stalls::has_upset_undisturbed_run;
 use crate::profile::play::Play;
-use crate::scheduler::Order;
-use crate::{Harness, Hazard, Options, Pose};
+use crate::scheduler::{Order, limits};
+use crate::{Growing, Harness, Hazard, Options, Pose, Profile};
 
 /// How far a test has come.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +47,10 @@ pub trait Player: Sync {
 pub(crate) struct Runner<'a, P: Player> {
     pub(crate) player: &'a P,
     timeout: Micros,
+    patience: Micros,
+    growing: Growing,
+    /// The TTL with which those limits grow, once the program is learned.
+    ttl: OnceLock<Micros>,
     harness: Harness,
     /// See [`Order::length`].
     length: Mutex<Option<Micros>>,
@@ -65,12 +69,15 @@ impl<'a, P: Player> Runner<'a, P> {
     /// A runner for up to `--jobs` copies at a time, or for one if runs may share data, as with `--setup`. Faults
     /// are played against several copies only if each can be kept back, which the clients of a web server cannot.
     pub(crate) fn new(player: &'a P, options: &Options) -> Self {
-        let Options { jobs, timeout, service_time, .. } = *options;
+        let Options { jobs, timeout, patience, growing, service_time, .. } = *options;
         let harness = options.harness.clone();
         let at_a_time = if harness.takes_turns() { 1 } else { jobs };
         Runner {
             player,
             timeout,
+            patience,
+            growing,
+            ttl: OnceLock::new(),
             length: Mutex::new(service_time),
             pose: Mutex::new(None),
             running: Semaphore::new(at_a_time),
@@ -83,6 +90,23 @@ impl<'a, P: Player> Runner<'a, P> {
             runs: AtomicUsize::new(0),
             error: Mutex::new(None),
         }
+    }
+
+    /// Lets the limits grow with the TTL of a program that has just been learned.
+    pub(crate) fn fit_limits_to(&self, profile: &mut Profile) {
+        self.ttl
+            .get_or_init(|| limits::leading_ttl(profile.tested_locks().filter_map(|it| it.ttl)));
+        profile.patience = self.patience();
+    }
+
+    pub(crate) fn patience(&self) -> Micros {
+        let ttl = self.ttl.get().filter(|_| self.growing.patience);
+        ttl.map_or(self.patience, |ttl| limits::patience(self.patience, *ttl))
+    }
+
+    pub(crate) fn timeout(&self) -> Micros {
+        let ttl = self.ttl.get().filter(|_| self.growing.timeout);
+        ttl.map_or(self.timeout, |ttl| limits::timeout(self.timeout, *ttl))
     }
 
     /// Lets only one run go on at a time from now on, and allows no more faults against several copies, because runs
@@ -156,12 +180,13 @@ impl<'a, P: Player> Runner<'a, P> {
     fn order(&self, play: Option<&Play>) -> Order {
         let length = *locked(&self.length);
         let ttl = play.and_then(|play| play.target().ttl).unwrap_or(0);
-        let service_time = length.map_or(0, |length| length + 4 * ttl.min(self.timeout));
+        let service_time = length.map_or(0, |length| length + 4 * ttl.min(self.timeout()));
         let has_own_instances = play.is_some_and(|play| play.profile.harness.has_own_instances());
         Order {
             play: play.cloned(),
             length,
-            timeout: self.timeout + service_time,
+            timeout: self.timeout() + service_time,
+            timeout_grows: self.growing.timeout && self.ttl.get().is_none(),
             keeps_traffic: false,
             harness: self.harness.with_own_instances(has_own_instances),
             is_first: false,

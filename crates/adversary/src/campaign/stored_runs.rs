@@ -76,6 +76,7 @@ impl StoredTest {
             pose: None,
             fails_fast: false,
             plays_all_holds: false,
+            growing: crate::Growing::default(),
             harness: Harness::default(),
             keys: value("--key").into_iter().collect(),
             work: value("--work"),

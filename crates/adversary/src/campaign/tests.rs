@@ -96,6 +96,7 @@ fn options() -> Options {
         pose: None,
         fails_fast: false,
         plays_all_holds: false,
+        growing: crate::Growing::default(),
         harness: Harness::default(),
         keys: Vec::new(),
         work: None,

@@ -33,6 +33,7 @@ impl<P: Player> Campaign<'_, P> {
         self.runner.player.show(Progress::Phase("undisturbed runs", 2));
         let logs = self.first_undisturbed_runs(results);
         results.profile = learn(&logs, self.hints(), &BTreeSet::new());
+        self.runner.fit_limits_to(&mut results.profile);
         results.refusal = refusal::of_runs(&logs);
         logs
     }

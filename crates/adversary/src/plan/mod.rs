@@ -406,6 +406,9 @@ pub struct PlanFile {
     /// The value of `--for`.
     #[serde(default, rename = "for", deserialize_with = "positive_time")]
     pub service_time: Option<Duration>,
+    /// The default of `--patience` in the test that has found it, if that was longer than in real time.
+    #[serde(default, deserialize_with = "positive_time")]
+    pub patience: Option<Duration>,
     #[serde(default)]
     skip: usize,
     /// The number of copies of the program.
@@ -448,6 +451,7 @@ impl PlanFile {
             lock: lock.to_owned(),
             work: work.map(str::to_owned),
             service_time: None,
+            patience: None,
             skip: plan.skip,
             copies: plan.others + 1,
             faults: plan.steps.clone(),
@@ -459,6 +463,12 @@ impl PlanFile {
     pub fn for_service(self, service_time: Option<Duration>) -> Self {
         let first_version = if service_time.is_some() { 3 } else { 1 };
         PlanFile { version: self.version.max(first_version), service_time, ..self }
+    }
+
+    /// This file with a [patience](Self::patience), if there is one.
+    pub fn with_patience(self, patience: Option<Duration>) -> Self {
+        let first_version = if patience.is_some() { 6 } else { 1 };
+        PlanFile { version: self.version.max(first_version), patience, ..self }
     }
 
     pub fn plan(&self) -> Plan {
@@ -502,6 +512,9 @@ impl fmt::Display for PlanFile {
         }
         if let Some(time) = self.service_time {
             writeln!(f, "for = \"{}\"", humantime::format_duration(time))?;
+        }
+        if let Some(time) = self.patience {
+            writeln!(f, "patience = \"{}\"", humantime::format_duration(time))?;
         }
         if self.skip > 0 {
             writeln!(f, "skip = {}", self.skip)?;

@@ -308,6 +308,10 @@ pub struct Results {
     pub coverage: Option<Coverage>,
     /// How often the command has run.
     pub runs: usize,
+    /// The patience of the test, if that has [grown](crate::Growing).
+    pub grown_patience: Option<crate::Micros>,
+    /// The time limit of its runs.
+    pub timeout: crate::Micros,
     /// Whether the user has ended the test.
     pub is_interrupted: bool,
 }

@@ -12,14 +12,16 @@ use tokio::task::spawn_local;
 use super::MAX_EVENTS;
 use super::node::Node;
 use super::parking::Parking;
-use crate::log::{End, Event, Events, Key, MS, Micros, SECOND};
-use crate::scheduler::{Action, Control, Order, Outage, RunState, Scheduler};
+use crate::log::{End, Event, Events, Key, MS, Micros, NEVER, SECOND};
+use crate::scheduler::{Action, Control, Order, Outage, RunState, Scheduler, limits};
 
 pub(crate) const TICK: Micros = 20 * MS;
 /// The log is analysed no more often than this.
 pub(crate) const ANALYSIS_INTERVAL: Micros = 100 * MS;
 /// The interval is also at least this multiple of the last analysis, which blocks all messages.
 const ANALYSIS_SHARE: Micros = 20;
+/// In virtual time, a run costs less than its analyses would. So the interval is at least this part of the run so far.
+const VIRTUAL_ANALYSIS_SHARE: Micros = 16;
 /// A client insists on other servers if it asks for them in so many different seconds, and uses no key meanwhile.
 const INSISTING_SECONDS: usize = 4;
 
@@ -40,6 +42,9 @@ pub(super) struct Driver {
     /// The database and the name of each key of a logged call.
     pub(super) keys: RefCell<BTreeMap<Key, (u32, Vec<u8>)>>,
     pub(super) parking: RefCell<Parking>,
+    /// Whether nothing has happened since the last tick, and the scheduler's deadline is far. Nobody polls meanwhile.
+    /// A run in real time never rests, because its ticks also measure the stalls of the machine.
+    pub(super) is_resting: watch::Sender<bool>,
 }
 
 impl Driver {
@@ -51,6 +56,36 @@ impl Driver {
         tokio::time::sleep(Duration::from_micros((at - self.now()).max(0) as u64)).await;
     }
 
+    /// Returns once the run does not rest.
+    pub(super) async fn awake(&self) {
+        // The sender is a part of `self`, so this cannot fail.
+        let _ = self.is_resting.subscribe().wait_for(|is_resting| !is_resting).await;
+    }
+
+    /// Sleeps until a time at which the scheduler wants to be asked again. Within a tick, that is only a poll.
+    pub(super) async fn poll_at(&self, at: Micros) {
+        if at <= self.now() + TICK {
+            self.awake().await;
+        }
+        self.sleep_until(at).await;
+    }
+
+    /// Ends a rest, because something has happened that the scheduler may react to.
+    pub(super) fn stir(&self) {
+        self.is_resting.send_if_modified(std::mem::take);
+    }
+
+    /// Rests until something happens, or until the last tick before a time.
+    async fn rest_before(&self, time: Micros) {
+        if time - TICK > self.now() {
+            self.is_resting.send_replace(true);
+            tokio::select! {
+                () = self.awake() => {}
+                () = self.sleep_until(time - TICK) => self.stir(),
+            }
+        }
+    }
+
     /// Brings the run to the present, changes it, and carries out the actions that follow.
     pub(super) fn update<T>(
         self: &Rc<Self>,
@@ -58,7 +93,11 @@ impl Driver {
     ) -> T {
         let run = &mut *self.run.borrow_mut();
         run.log.until = self.now();
+        let before = (run.log.entries.len(), run.deadline.get());
         let result = change(&mut **self.scheduler.borrow_mut(), run);
+        if before != (run.log.entries.len(), run.deadline.get()) {
+            self.stir();
+        }
         for action in run.actions.drain(..) {
             match action {
                 // Nobody listens once the run has ended.
@@ -83,19 +122,29 @@ impl Driver {
     }
 
     async fn wake(self: Rc<Self>, at: Micros) {
-        self.sleep_until(at).await;
+        self.poll_at(at).await;
         self.update(|scheduler, run| scheduler.wake(run));
     }
 
     /// Measures stalls, and ends the run when the scheduler says so or it exceeds a limit.
-    pub(super) async fn tick(self: Rc<Self>, order: Order) {
+    pub(super) async fn tick(self: Rc<Self>, mut order: Order) {
+        let is_virtual = leasehold_virtual_time::is_on();
         let mut next_analysis = 0;
         while self.run.borrow().log.end == End::Running {
             let due = self.now() + TICK;
             self.sleep_until(due).await;
             let now = self.now();
-            let may_analyse = now >= next_analysis;
-            self.update(|scheduler, run| {
+            let is_at_deadline = is_virtual && now >= self.run.borrow().deadline.get();
+            let may_analyse = now >= next_analysis || is_at_deadline;
+            let may_rest = self.update(|scheduler, run| {
+                let entries = run.log.entries.len();
+                if is_at_deadline {
+                    run.deadline.set(NEVER);
+                }
+                if order.timeout_grows && now > order.timeout {
+                    order.timeout =
+                        limits::timeout(order.timeout, limits::leading_ttl_in(&run.log));
+                }
                 note_stall(run, due);
                 if order.is_first
                     && may_analyse
@@ -110,9 +159,16 @@ impl Driver {
                 {
                     run.end(reason);
                 }
+                !run.needs_tick.take() && run.log.entries.len() == entries
             });
             if may_analyse {
-                next_analysis = now + (ANALYSIS_SHARE * (self.now() - now)).max(ANALYSIS_INTERVAL);
+                let share = if is_virtual { now / VIRTUAL_ANALYSIS_SHARE } else { 0 };
+                next_analysis =
+                    now + (ANALYSIS_SHARE * (self.now() - now)).max(ANALYSIS_INTERVAL).max(share);
+            }
+            if is_virtual && may_rest {
+                let deadline = self.run.borrow().deadline.get();
+                self.rest_before(deadline.min(next_analysis)).await;
             }
         }
     }
@@ -127,7 +183,7 @@ pub(crate) fn note_stall(run: &mut RunState, due: Micros) {
 }
 
 fn exceeded_limit(run: &RunState, timeout: Micros) -> Option<End> {
-    if run.now() > timeout {
+    if run.is_past(timeout) {
         return Some(End::TimedOut);
     }
     run.copies.iter().any(|copy| copy.entries > MAX_EVENTS).then_some(End::TooLong)

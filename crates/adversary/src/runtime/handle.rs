@@ -88,6 +88,11 @@ impl CopyHandle {
         }
     }
 
+    /// Returns once polling is of any use. In virtual time, it is not while the run waits for a distant deadline.
+    pub async fn awake(&self) {
+        self.proxy.driver.awake().await;
+    }
+
     /// For this long since the last call, one of its threads has been running or ready to run.
     pub fn was_busy(&self, time: Duration) {
         self.proxy.update(|_, run, copy| run.copies[copy].busy += time.as_micros() as Micros);

@@ -20,6 +20,7 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, coop, spawn_local};
 
+use super::cron;
 use super::node::{Upstream, error_code};
 use super::proxy::Proxy;
 use super::request::{Received, script_signature};
@@ -163,6 +164,9 @@ impl Link {
         }
         let access = self.access(&received).await?;
         let Access { blocks, .. } = access;
+        if (blocks || cron::listens(&received)) && proxy.nodes[self.node].idles.take() {
+            spawn_local(cron::restore(Rc::clone(&proxy.nodes), self.node));
+        }
         let mut subjects = self.subjects(&received, access);
         if proxy.logs_calls.get() {
             proxy.read_output();

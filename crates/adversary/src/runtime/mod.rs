@@ -1,6 +1,7 @@
 //! Private servers behind a proxy for each copy. It asks the scheduler and writes the log, and is the only part with I/O.
 
 mod backend;
+mod cron;
 mod driver;
 mod handle;
 mod history;
@@ -81,10 +82,14 @@ impl Runtime {
     /// If one does not start, or a port is in use.
     pub async fn start(servers: &Servers, order: &Order) -> Result<Runtime, RigError> {
         let mut nodes = Vec::new();
+        let idles = cron::may_idle(order);
         for _ in 0..servers.count {
-            let server = Server::start_executable(&servers.executable, &[])?;
+            let server = Server::start_executable(
+                &servers.executable,
+                if idles { &cron::IDLE } else { &[] },
+            )?;
             let admin = Upstream::open(&server.socket()).await.map_err(system)?;
-            nodes.push(Node { server, admin: Mutex::new(admin) });
+            nodes.push(Node { server, admin: Mutex::new(admin), idles: Cell::new(idles) });
         }
         let copies =
             if order.harness.has_instances() { order.harness.copies() } else { order.copies() };
@@ -104,6 +109,7 @@ impl Runtime {
             nodes: Rc::new(nodes),
             keys: RefCell::default(),
             parking: RefCell::default(),
+            is_resting: watch::Sender::new(false),
         });
         let tap = if order.keeps_traffic { Tap::new(servers.count) } else { Tap::default() };
         let mut proxies: Vec<(Rc<Proxy>, Endpoints)> = Vec::new();
@@ -244,6 +250,7 @@ impl Runtime {
     /// What was seen. After the program's own end, requests that have reached the proxy still run.
     pub async fn finish(&mut self) -> Log {
         self.ticker.take().inspect(|ticker| ticker.abort());
+        self.driver.stir();
         let (proxy, _) = &self.proxies[0];
         let end = proxy.driver.run.borrow().log.end;
         if end.has_command_ended() {

@@ -280,6 +280,8 @@ pub(super) struct Node {
     pub(super) server: Server,
     /// Whoever holds it is the only one who changes locks, so a probe shows the effect of one request.
     pub(super) admin: Mutex<Upstream>,
+    /// See [`cron`](super::cron).
+    pub(super) idles: std::cell::Cell<bool>,
 }
 
 /// The first word of a reply that is an error.

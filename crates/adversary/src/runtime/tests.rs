@@ -63,6 +63,7 @@ pub(super) fn order() -> Order {
         timeout: NEVER,
         keeps_traffic: false,
         is_first: false,
+        timeout_grows: false,
         pose: None,
         harness: Harness::default(),
     }

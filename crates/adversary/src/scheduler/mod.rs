@@ -4,6 +4,7 @@
 //! undisturbed runs, for faults, for schedules and for surveys.
 
 pub(crate) mod faults;
+pub(crate) mod limits;
 mod message;
 mod schedules;
 mod state;
@@ -40,8 +41,8 @@ pub(crate) trait Scheduler {
     /// Is called at a time that was asked for with [`RunState::wake_at`].
     fn wake(&mut self, _run: &mut RunState) {}
 
-    /// Is called many times a second. Returns how the run ends, once it does. No message passes meanwhile, so read
-    /// the whole log only if `may_analyse`.
+    /// Is called soon after each event, and at the [deadline](RunState::deadline). Returns how the run ends, once it
+    /// does. No message passes meanwhile, so read the whole log only if `may_analyse`.
     fn tick(&mut self, run: &mut RunState, may_analyse: bool) -> Option<End>;
 }
 
@@ -63,6 +64,9 @@ pub struct Order {
     pub length: Option<Micros>,
     /// When the run is ended at the latest.
     pub timeout: Micros,
+    /// Whether the timeout grows with the TTLs that the run shows, because none is known yet.
+    #[serde(default)]
+    pub timeout_grows: bool,
     /// Whether the log is to have the run's traffic.
     pub keeps_traffic: bool,
     /// What the user has put around the command.

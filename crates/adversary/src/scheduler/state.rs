@@ -1,5 +1,7 @@
 //! A run in progress: what a scheduler can see of it, and ask of the runtime.
 
+use std::cell::Cell;
+
 use crate::analysis::ledger::{Lease, Ledger};
 use crate::log::{End, Entry, Event, Key, Log, MS, Micros, NEVER, Request, Scheduling};
 use crate::profile::Lock;
@@ -107,16 +109,43 @@ pub(crate) struct RunState {
     /// The actions that the runtime has not carried out yet.
     pub(crate) actions: Vec<Action>,
     pub(crate) locks: Vec<Lock>,
+    /// The earliest time that the scheduler waits for. In virtual time, it may not be called before then, unless
+    /// something happens. So it compares times with [`RunState::is_before`] and [`RunState::is_past`], which set this.
+    pub(crate) deadline: Cell<Micros>,
+    /// Whether the scheduler needs the next tick in any case, as while it measures a silence.
+    pub(crate) needs_tick: Cell<bool>,
 }
 
 impl RunState {
     pub(crate) fn new(copies: usize, locks: Vec<Lock>) -> RunState {
         let copies = (0..copies).map(|id| CopyState { id, ..CopyState::default() }).collect();
-        RunState { log: Log::default(), copies, overtime: None, actions: Vec::new(), locks }
+        RunState {
+            log: Log::default(),
+            copies,
+            overtime: None,
+            actions: Vec::new(),
+            locks,
+            deadline: Cell::new(NEVER),
+            needs_tick: Cell::new(false),
+        }
     }
 
     pub(crate) fn now(&self) -> Micros {
         self.log.until
+    }
+
+    /// Whether a time is still to come. If so, the scheduler is called again then.
+    pub(crate) fn is_before(&self, time: Micros) -> bool {
+        let is_before = self.now() < time;
+        if is_before {
+            self.deadline.set(self.deadline.get().min(time));
+        }
+        is_before
+    }
+
+    /// Whether a time has gone by. If not, the scheduler is called again then.
+    pub(crate) fn is_past(&self, time: Micros) -> bool {
+        !self.is_before(time.saturating_add(1))
     }
 
     /// The time at which to check again for something that has no fixed time, such as another copy's next request.

@@ -36,12 +36,12 @@ impl Scheduler for Undisturbed {
                 run.log.requests().rfind(|(_, request)| request.effect() == Effect::Removed);
             let after_release = release.map_or(NEVER, |(at, _)| at.max(exit.at) + AFTER_RELEASE);
             let end = after_release.min(exit.at + AFTER_RESPONSE);
-            return copy.end().filter(|_| run.now() > end);
+            return copy.end().filter(|_| run.is_past(end));
         }
         if let Some(since) = copy.shutdown {
-            return (run.now() > since + SHUTDOWN).then_some(End::Stopped);
+            return run.is_past(since + SHUTDOWN).then_some(End::Stopped);
         }
-        if run.now() > copy.connected? + self.length? {
+        if run.is_past(copy.connected? + self.length?) {
             run.shut_down(0);
         }
         None

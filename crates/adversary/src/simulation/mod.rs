@@ -90,6 +90,7 @@ impl Program {
             pose: None,
             fails_fast: false,
             plays_all_holds: false,
+            growing: crate::Growing::default(),
         };
         Program {
             scripts: [script; 2],

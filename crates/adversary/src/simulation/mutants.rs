@@ -97,6 +97,7 @@ impl Case {
             keeps_traffic: false,
             harness: Harness::default(),
             is_first: false,
+            timeout_grows: false,
             pose: None,
         };
         let time = (self.mutant.jobs() * self.job().steps) as Micros * self.job().pace;

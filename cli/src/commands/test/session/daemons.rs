@@ -135,7 +135,7 @@ impl Daemons {
         while self.all.iter_mut().all(|it| it.kind == Kind::Server || it.job.is_running()) {
             self.all.iter_mut().filter(|_| order.is_checked()).for_each(Daemon::report_load);
             tokio::select! {
-                () = tokio::time::sleep(load::INTERVAL) => {}
+                () = async { copies[0].awake().await; tokio::time::sleep(load::INTERVAL).await } => {}
                 Some(step) = crashes.recv() => match step {
                     // Crashes are played on one instance.
                     Crash::Kill => {

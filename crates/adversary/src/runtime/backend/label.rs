@@ -138,6 +138,11 @@ impl Labeller {
         )
     }
 
+    /// Whether the server is known to have finished all its answers.
+    pub(super) fn is_answered(&self) -> bool {
+        self.is_transaction_open().is_some() && !self.mysql.as_ref().is_some_and(MySql::awaits_rows)
+    }
+
     /// Each TLS record with data is a request. The one after a change of cipher ends the handshake.
     fn record(&mut self, bytes: &[u8]) -> Option<Piece> {
         self.is_encrypted = true;

@@ -14,6 +14,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 
+use leasehold_virtual_time::RealSpeed;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
@@ -63,6 +64,7 @@ pub(super) async fn listen(proxy: &Rc<Proxy>, backend: &Backend) -> io::Result<u
                 latest: Cell::new(None),
                 intercepted: Cell::new(None),
                 has_hung_up: Cell::new(false),
+                real_speed: Cell::new(Some(RealSpeed::begin())),
             };
             spawn_local(connection.serve(client));
         }
@@ -82,6 +84,8 @@ struct Connection {
     /// The request whose reply the scheduler wants to see.
     intercepted: Cell<Option<Call>>,
     has_hung_up: Cell<bool>,
+    /// The server runs in real time, so a virtual clock must not jump while it may still answer.
+    real_speed: Cell<Option<RealSpeed>>,
 }
 
 impl Connection {
@@ -97,6 +101,13 @@ impl Connection {
         // A client that leaves the server's alert unread resets its connection.
         self.settle(false);
         result.map(drop)
+    }
+
+    /// Only the protocols of databases tell where an answer ends. Any other server may go on until its connection does.
+    fn set_speed(&self) {
+        let is_answered = self.labeller.borrow().is_answered() && !self.has_hung_up.get();
+        self.real_speed.set((!is_answered).then(RealSpeed::begin));
+        self.proxy.driver.stir();
     }
 
     fn is_encrypted(&self) -> bool {
@@ -127,6 +138,7 @@ impl Connection {
                     self.latest.set(self.pending.borrow().last().copied());
                 }
                 let length = missing.min(bytes.len());
+                self.set_speed();
                 server.write_all(&bytes[..length]).await?;
                 bytes.drain(..length);
                 (missing, sent) = (missing - length, self.proxy.now());
@@ -135,6 +147,7 @@ impl Connection {
         }
         server.write_all(&bytes).await?;
         self.has_hung_up.set(true);
+        self.real_speed.set(Some(RealSpeed::begin()));
         // Any other client may only have closed its half, and still wait.
         if self.is_encrypted() {
             self.settle(false);
@@ -208,6 +221,7 @@ impl Connection {
         mut hangs_up: impl FnMut() -> bool,
     ) -> io::Result<Decision> {
         let mut has_hung_up = false;
+        self.proxy.driver.stir();
         loop {
             let decision = self.proxy.update(|scheduler, run, copy| {
                 let message = Message {
@@ -240,6 +254,7 @@ impl Connection {
         let mut bytes = Vec::with_capacity(CHUNK);
         while server.read_buf(&mut bytes).await? > 0 {
             self.labeller.borrow_mut().answer(&bytes);
+            self.set_speed();
             // Whether an alert comes before the client has left is chance, and must not make a goodbye a request.
             if !is_tls_alert(&bytes) {
                 self.settle(true);

@@ -89,6 +89,11 @@ impl MySql {
         (status & MORE_RESULTS == 0).then_some(status & IN_TRANSACTION != 0)
     }
 
+    /// Whether the last packet has only ended the columns of a result.
+    pub(super) fn awaits_rows(&self) -> bool {
+        self.replies.as_ref().is_some_and(|replies| replies.awaits_rows)
+    }
+
     /// The server has sent these bytes.
     pub(super) fn answer(&mut self, bytes: &[u8]) {
         self.replies.take_if(|replies| replies.read(bytes).is_none());
@@ -112,6 +117,8 @@ struct Replies {
     progress: Progress,
     /// The first byte of the server's status, if the last packet had that.
     status: Option<u8>,
+    /// Whether the reply has had one EOF packet. A client gets either two, after the columns and the rows, or none.
+    awaits_rows: bool,
 }
 
 /// The bytes after an integer of variable length.
@@ -173,6 +180,8 @@ impl Replies {
             [0xfe | 0xff, ..] => Progress::AfterResult,
             _ => Progress::InResult,
         };
+        let is_eof = matches!(payload, [0xfe, _, _, _, _]);
+        self.awaits_rows = !is_first && self.awaits_rows != is_eof;
         let is_preparation = matches!(self.unanswered.front(), Some(Some(_)));
         self.status = match payload {
             // An OK first has the number of changed rows, and the last ID.

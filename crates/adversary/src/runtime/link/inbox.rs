@@ -42,6 +42,7 @@ pub(super) async fn read(proxy: Rc<Proxy>, inbox: Rc<Inbox>, mut client: OwnedRe
             inbox.queue.borrow_mut().push_back(received);
         }
         inbox.changed.notify_one();
+        proxy.driver.stir();
         // A flood must not delay the renewals on other connections.
         if length == bytes.len() {
             tokio::task::yield_now().await;
@@ -49,4 +50,5 @@ pub(super) async fn read(proxy: Rc<Proxy>, inbox: Rc<Inbox>, mut client: OwnedRe
     }
     inbox.is_closed.set(true);
     inbox.changed.notify_one();
+    proxy.driver.stir();
 }

@@ -22,6 +22,7 @@ impl Link {
         entries: &[usize],
     ) -> io::Result<Decision> {
         let mut shows_queue = false;
+        self.proxy.driver.stir();
         loop {
             let decision = self.proxy.update(|scheduler, run, copy| {
                 // A long pipeline must not be listed for each of its requests.
@@ -44,10 +45,13 @@ impl Link {
                 };
                 scheduler.decide(&message, run)
             });
+            if !matches!(decision, Decision::Hold(_)) {
+                self.proxy.driver.stir();
+            }
             match decision {
                 // What waits behind it may change the answer.
                 Decision::Hold(_) if point == Point::Sending && !shows_queue => {}
-                Decision::Hold(until) => self.proxy.driver.sleep_until(until).await,
+                Decision::Hold(until) => self.proxy.driver.poll_at(until).await,
                 Decision::Reset => return Err(io::ErrorKind::ConnectionReset.into()),
                 Decision::Ignore => return Err(self.stay_silent().await),
                 Decision::Deliver
@@ -138,7 +142,7 @@ impl Link {
         while !self.inbox.is_closed.get() && self.proxy.copy().exit.is_none() {
             let next = self.inbox.queue.borrow_mut().pop_front();
             let Some(received) = next else {
-                self.proxy.driver.sleep_until(self.proxy.now() + TICK).await;
+                self.proxy.driver.poll_at(self.proxy.now() + TICK).await;
                 continue;
             };
             let prefix = format!("{} ", received.signature);

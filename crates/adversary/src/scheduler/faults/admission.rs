@@ -102,14 +102,16 @@ impl Faults {
     /// would only give up again. A plan with [`Fault::Linger`] only looks at the second copy's first attempt, and needs
     /// no restart.
     pub(super) fn restart_waiters(&self, run: &mut RunState) {
-        let now = run.now();
         let lease = run.copies[0].ledger.leases_of(self.play.lock).next_back();
-        let is_yet_to_expire = lease.is_some_and(|lease| (now..NEVER).contains(&lease.until));
+        let is_yet_to_expire =
+            lease.is_some_and(|lease| lease.until < NEVER && !run.is_past(lease.until));
         if is_yet_to_expire || self.play.plan.has(Fault::Linger) {
             return;
         }
         for (number, copy) in self.copies.iter().enumerate().skip(1) {
-            if copy.steps == 0 && run.copies[number].exit.is_some_and(|exit| now > exit.at + REST) {
+            if copy.steps == 0
+                && run.copies[number].exit.is_some_and(|exit| run.is_past(exit.at + REST))
+            {
                 run.restart(number);
             }
         }

@@ -45,7 +45,7 @@ impl Faults {
             self.is_time_up(run)
         };
         if let Some(exit) = run.copies[0].exit
-            && (is_time_up || run.now() > self.end_of_leftover_work(exit.at))
+            && (is_time_up || run.is_past(self.end_of_leftover_work(exit.at)))
         {
             return Some(End::Exited(exit.code));
         }
@@ -61,7 +61,8 @@ impl Faults {
     fn is_time_up(&self, run: &RunState) -> bool {
         let state = &run.copies[0];
         let latest_fault = self.copies[0].cursor.latest.map_or(0, |(_, at)| at);
-        let is_past = |end: Micros| run.log.has_had(end - latest_fault, latest_fault);
+        let is_past =
+            |end: Micros| run.is_past(end) && run.log.has_had(end - latest_fault, latest_fault);
         is_past(self.deadline(state.connected))
             || self.deadline_after_long_lease(&state.ledger).is_some_and(is_past)
     }
@@ -89,13 +90,14 @@ impl Faults {
             }
             let all_connected =
                 run.copies.iter().try_fold(0, |last, copy| Some(copy.connected?.max(last)));
-            return (run.now() > time_to_begin(&self.play, all_connected)).then_some(End::CutOff);
+            return run.is_past(time_to_begin(&self.play, all_connected)).then_some(End::CutOff);
         };
         self.restart_waiters(run);
         if may_analyse && is_decided(&self.play, &run.log) {
             return Some(End::Decided);
         }
-        run.log.has_had(time_for_copies(&self.play), admitted).then_some(End::CutOff)
+        let time = time_for_copies(&self.play);
+        (run.is_past(admitted + time) && run.log.has_had(time, admitted)).then_some(End::CutOff)
     }
 
     /// Puts off the end of a run with several copies if its traffic is recorded, so that the recording also shows how a
@@ -115,7 +117,7 @@ impl Faults {
         let lease = first.ledger.leases_of(self.play.lock).nth(plan.skip);
         let done = lease.and_then(|lease| lease.let_go).or(first.exit.map(|exit| exit.at));
         let latest = since + self.play.target().longest(|lease| lease.length);
-        (now > done.unwrap_or(latest).min(latest) + AFTERMATH).then_some(end)
+        run.is_past(done.unwrap_or(latest).min(latest) + AFTERMATH).then_some(end)
     }
 
     /// Whether a service must get SIGTERM now. A leader releases its lock only when it shuts down, so a plan that needs
@@ -129,16 +131,16 @@ impl Faults {
         let copy = &self.copies[0];
         let lease = run.copies[0].ledger.leases_of(self.play.lock).next();
         let time_to_settle = lock.longest(|lease| lease.first_step) + SETTLING;
-        let has_settled = lease.is_some_and(|lease| run.now() > lease.from + time_to_settle);
+        let has_settled = lease.is_some_and(|lease| run.is_past(lease.from + time_to_settle));
         let next = copy.cursor.upcoming(&self.play).map(|(_, step)| step.role);
         // A read that has not come in the time of an undisturbed run belongs to the release.
         let has_had_usual_time =
-            lease.is_some_and(|it| run.now() > it.from + lock.longest(|usual| usual.length));
+            lease.is_some_and(|it| run.is_past(it.from + lock.longest(|usual| usual.length)));
         let is_release_next =
             next == Some(Role::Release) || next == Some(Role::Check) && has_had_usual_time;
         // After an earlier fault, the service may release by itself when its lease is lost.
         let has_reacted =
-            copy.cursor.latest.is_none_or(|(_, at)| run.now() > at + ttl_to_wait_for(&self.play));
+            copy.cursor.latest.is_none_or(|(_, at)| run.is_past(at + ttl_to_wait_for(&self.play)));
         copy.pending.values().any(Pending::is_held_renewal)
             || is_release_next && has_settled && has_reacted
     }

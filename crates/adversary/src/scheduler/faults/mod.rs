@@ -165,7 +165,7 @@ impl Scheduler for Faults {
     /// wait for an event such as a takeover, so the scheduler keeps polling while any is left.
     fn wake(&mut self, run: &mut RunState) {
         for copy in 0..self.copies.len() {
-            if self.copies[copy].continues_at.take_if(|at| run.now() >= *at).is_some() {
+            if self.copies[copy].continues_at.take_if(|at| !run.is_before(*at)).is_some() {
                 run.control(copy, Control::Continue);
             }
             self.resume(copy, run);

@@ -139,7 +139,7 @@ fn keeps_holding(phase: Phase, message: &Message<'_>, run: &mut RunState) -> boo
             run.amend(message.entries, |release| release.replied = Some(now - BEFORE_HANGING_UP));
             false
         }
-        (Phase::ReplyDue(at) | Phase::Listening(at), _) => is_running && now < at,
+        (Phase::ReplyDue(at) | Phase::Listening(at), _) => is_running && run.is_before(at),
         _ => false,
     }
 }

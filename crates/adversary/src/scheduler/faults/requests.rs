@@ -138,7 +138,7 @@ impl Faults {
         let is_running = run.copies[message.copy].exit.is_none();
         if pending.phase == Phase::Delayed {
             let is_awaited = is_running && !message.has_hung_up;
-            if is_awaited && run.now() < self.copies[message.copy].delayed_until {
+            if is_awaited && run.is_before(self.copies[message.copy].delayed_until) {
                 return Decision::Hold(run.soon());
             }
             // However the delay has ended, what the program prints from here on may be work again.
@@ -212,9 +212,9 @@ impl Faults {
                 };
                 let has_release = pending.is_overtaken || message.behind.iter().any(is_release);
                 let has_time = if fault == Fault::Hold {
-                    run.now() < self.end_of_hold(pending, since, copy.last_work)
+                    run.is_before(self.end_of_hold(pending, since, copy.last_work))
                 } else {
-                    !message.has_hung_up && run.now() < since + self.play.profile.patience
+                    !message.has_hung_up && run.is_before(since + self.play.profile.patience)
                 };
                 !has_release && has_time
             }
@@ -224,12 +224,12 @@ impl Faults {
             Some(Fault::Overdue) => {
                 let profile = &self.play.profile;
                 !message.has_hung_up
-                    && run.now() < since + profile.delay.unwrap_or(profile.patience)
+                    && run.is_before(since + profile.delay.unwrap_or(profile.patience))
             }
             // The holder's request waits until another copy has asked for the lock.
             Some(Fault::Linger) => {
                 let longest = LONGEST_LINGER.min(lock.ttl.unwrap_or(ASSUMED_TTL) / 2);
-                !self.has_other_tried && run.now() <= since + longest
+                !self.has_other_tried && !run.is_past(since + longest)
             }
             // A lasting rival waits until the brief rival of another worker's request has left, which deletes the key.
             Some(Fault::Steal) => copy.pending.values().any(|other| {
@@ -273,16 +273,16 @@ impl Faults {
         run: &RunState,
     ) -> bool {
         let lock = self.play.target();
-        let now = run.now();
         let latest = run.copies[message.copy].ledger.latest(&late.key);
-        let next = latest.filter(|lease| lease.from > since && now > lease.from + AFTER_GRANT);
+        let next =
+            latest.filter(|lease| lease.from > since && run.is_past(lease.from + AFTER_GRANT));
         // Other workers may get the lock first. A request with a token can only harm a lease with the same token.
         let has_token = lock.usages.get(&late.signature).is_some_and(|usage| usage.has_token);
         let needs_same_token = lock.contenders > 1 && has_token;
         let has_succeeded =
             next.is_some_and(|lease| !needs_same_token || late.token == Some(lease.token));
         let longest = if message.has_hung_up { longest_lateness(&self.play) } else { LATE };
-        !has_succeeded && message.behind.is_empty() && now < since + longest
+        !has_succeeded && message.behind.is_empty() && run.is_before(since + longest)
     }
 }
 

@@ -118,12 +118,15 @@ impl Faults {
         let other_steps = self.other_steps();
         let has_happened = |awaited: &Awaited| match awaited {
             Awaited::Takeover(steps) => other_steps >= *steps,
-            Awaited::Expiry(key) => {
-                state.ledger.latest(key).is_none_or(|lease| now >= lease.until + PAST_EXPIRY)
-            }
+            Awaited::Expiry(key) => state
+                .ledger
+                .latest(key)
+                .is_none_or(|lease| !run.is_before(lease.until + PAST_EXPIRY)),
         };
         let ended = self.copies[copy].interruptions.extract_if(.., |it| {
-            state.exit.is_some() || now >= it.limit || it.awaits.as_ref().is_some_and(has_happened)
+            state.exit.is_some()
+                || !run.is_before(it.limit)
+                || it.awaits.as_ref().is_some_and(has_happened)
         });
         for Interruption { step, .. } in Vec::from_iter(ended) {
             self.copies[copy].last_work = now;

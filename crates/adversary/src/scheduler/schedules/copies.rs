@@ -187,12 +187,12 @@ impl Copies {
     fn end_service_when_due(&self, copy: usize, since: Micros, run: &mut RunState) {
         let state = &run.copies[copy];
         if let Some(shutdown) = state.shutdown {
-            if run.now() > shutdown + SHUTDOWN {
+            if run.is_past(shutdown + SHUTDOWN) {
                 run.control(copy, Control::Kill);
             }
         } else if let Some(time) = self.play.profile.service_time() {
             let connected = state.connected.unwrap_or(since + self.play.profile.lead);
-            if run.now() > since.max(connected) + time {
+            if run.is_past(since.max(connected) + time) {
                 run.shut_down(copy);
             }
         }
@@ -203,6 +203,7 @@ impl Copies {
     /// long as it usually goes on, for the answers to its requests, for a release that it always sends, and for its
     /// next try after a denial.
     fn is_server_idle(&self, copy: usize, since: Micros, run: &RunState) -> bool {
+        run.needs_tick.set(true);
         let now = run.now();
         let admitted = self.admitted(copy).unwrap_or(0);
         let has_had_usual_time =
@@ -248,7 +249,7 @@ impl Copies {
         if self.all().filter(|copy| !self.await_end(*copy, since, run)).count() == 0 {
             return Some(End::Decided);
         }
-        (run.now() > since + self.time_limit()).then_some(End::CutOff)
+        run.is_past(since + self.time_limit()).then_some(End::CutOff)
     }
 
     /// Runs the copies that have not been let in yet one after the other, and then returns how the run ends. A copy
@@ -257,6 +258,7 @@ impl Copies {
         let latest = self.latest()?;
         if run.copies[latest].is_down {
             // The start of a web server is no part of the copy's time.
+            run.needs_tick.set(true);
             self.gates[latest].admitted = Some(run.now());
             return None;
         }
@@ -269,7 +271,7 @@ impl Copies {
             let exit = run.copies[latest].exit.map(|exit| exit.at.max(since));
             let is_timed = !self.schedule.rules.is_empty() || self.schedule.has_own_instances;
             let since = if is_timed { since } else { exit? };
-            return (run.now() > since + self.time_limit()).then_some(End::CutOff);
+            return run.is_past(since + self.time_limit()).then_some(End::CutOff);
         }
         let code = run.copies[latest].exit.and_then(|exit| exit.code);
         let struck_by = self.struck_by.take();

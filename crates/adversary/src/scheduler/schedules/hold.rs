@@ -226,7 +226,7 @@ impl Hold {
                 copies.await_end(self.rule.copy, self.since, run)
             }
         };
-        self.began.is_none() && (has_ended() || run.now() > self.since + limit)
+        self.began.is_none() && (has_ended() || run.is_past(self.since + limit))
     }
 
     /// Advances the hold with time. The other copies are let in after a moment, in which the held copy can send what it
@@ -234,14 +234,24 @@ impl Hold {
     /// that time, and lets no copy in. For a hold until the waiters give up, finding a reason reads the whole log, so
     /// that is done only if `may_analyse`.
     pub(super) fn tick(&mut self, copies: &mut Copies, run: &mut RunState, may_analyse: bool) {
-        let (Some(began), now) = (self.began, run.now()) else { return };
+        let Some(began) = self.began else { return };
+        let measures_silence = match self.rule.until {
+            Until::Elapsed(_) | Until::OthersHadLock => false,
+            Until::WaitersGiveUp => {
+                self.others.values().any(|it| it.unanswered(run).next().is_some())
+            }
+            Until::OthersWait | Until::AllWait | Until::OwnThreadHasLock | Until::Lost => true,
+        };
+        run.needs_tick.set(measures_silence);
         for detector in self.others.values_mut().chain([&mut self.own]) {
             detector.tick(run, self.rule.until != Until::OthersWait);
         }
         match (self.rule.until, self.others_admitted) {
-            (Until::Elapsed(time), _) => self.end = (now > began + time).then_some(HoldEnd::TimeUp),
+            (Until::Elapsed(time), _) => {
+                self.end = run.is_past(began + time).then_some(HoldEnd::TimeUp)
+            }
             (Until::OwnThreadHasLock, _) => self.end = self.end_after_grant(copies, began, run),
-            (_, None) if now > began + SETTLING => self.let_others_in(copies, run),
+            (_, None) if run.is_past(began + SETTLING) => self.let_others_in(copies, run),
             (until, Some(admitted)) if may_analyse || until != Until::WaitersGiveUp => {
                 self.end = self.reason_to_end(copies, admitted, run);
             }
@@ -277,7 +287,7 @@ impl Hold {
             return Some(HoldEnd::Ended);
         } else if self.rule.until == Until::WaitersGiveUp {
             return self.end_of_long_hold(copies, admitted, run);
-        } else if run.now() > admitted + copies.time_limit() {
+        } else if run.is_past(admitted + copies.time_limit()) {
             return Some(HoldEnd::TimeUp);
         } else if self.rule.until == Until::OthersHadLock || !is_held_copy_done {
             return None;
@@ -329,6 +339,6 @@ impl Hold {
         let leases = interleaving.leases_before_followers().filter(|lease| lease.covers(admitted));
         let latest_ends = leases.map(|lease| lease.until - rest_of_job);
         let deadline = latest_ends.fold(admitted + profile.patience + QUIET, Ord::min);
-        (run.now() > deadline).then_some(HoldEnd::TimeUp)
+        run.is_past(deadline).then_some(HoldEnd::TimeUp)
     }
 }

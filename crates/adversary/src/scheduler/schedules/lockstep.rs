@@ -45,7 +45,7 @@ impl Lockstep {
     ) -> Decision {
         let sender = (message.copy, message.connection);
         if let Some(&at) = self.leaving.get(&sender) {
-            if run.now() < at {
+            if run.is_before(at) {
                 return Decision::Hold(at);
             }
             self.leaving.remove(&sender);
@@ -72,7 +72,7 @@ impl Lockstep {
     fn wait_for_round(&mut self, copies: &mut Copies, message: &Message<'_>, run: &mut RunState) {
         copies.arrive(message.copy, run);
         let since = *self.waiting.entry((message.copy, message.connection)).or_insert(run.now());
-        let is_overdue = run.now() > since + self.time_to_complete_round(copies);
+        let is_overdue = run.is_past(since + self.time_to_complete_round(copies));
         if message.has_hung_up {
             // A client that leaves at once has wanted no answer, and has not timed out.
             if run.now() > since + SETTLING {
@@ -171,7 +171,7 @@ impl Lockstep {
             copies.resume(run);
         }
         if !copies.play.is_checked() {
-            let is_late = run.now() > SLOWDOWN * copies.time_limit();
+            let is_late = run.is_past(SLOWDOWN * copies.time_limit());
             let is_over = is_late || may_analyse && self.has_shown_enough(copies, run);
             return is_over.then_some(End::Decided);
         }
@@ -191,7 +191,7 @@ impl Lockstep {
             profile.time_to_work(lock) + work.time_to_notice() + SLOWDOWN * work.pace + QUIET;
         let may_waiter_still_fail = can_show_failed_waiter(profile, lock)
             && run.copies.iter().any(|copy| copy.exit.is_none())
-            && run.now() < since + SLOWDOWN * profile.duration + SECOND;
-        overlaps.first.is_some() || run.now() > since + time_to_overlap && !may_waiter_still_fail
+            && run.is_before(since + SLOWDOWN * profile.duration + SECOND);
+        overlaps.first.is_some() || run.is_past(since + time_to_overlap) && !may_waiter_still_fail
     }
 }

@@ -145,7 +145,7 @@ impl Interleaver {
         let is_over = match &mut self.phase {
             Phase::Lockstep(lockstep) => return lockstep.tick(&mut self.copies, run, may_analyse),
             _ if self.copies.has_one_exited_at_gate(run) => true,
-            Phase::Gathering => run.now() > limit,
+            Phase::Gathering => run.is_past(limit),
             Phase::Rule(_, hold) => {
                 hold.tick(&mut self.copies, run, may_analyse);
                 hold.is_out_of_reach(&self.copies, limit, run)

@@ -117,9 +117,10 @@ impl Scheduler for Surveyor {
     /// Ends the watch of an idle server after its time. A run with delays ends when the leader has ended and nothing is
     /// delayed. Its time limit counts from the last request, since the delays add up.
     fn tick(&mut self, run: &mut RunState, _: bool) -> Option<End> {
+        run.needs_tick.set(!self.delayed.is_empty());
         let has_ended = match self.survey {
-            Survey::Idle(time) => run.now() > time,
-            Survey::Awaits(_) if run.now() > self.last_request + self.copies.time_limit() => {
+            Survey::Idle(time) => run.is_past(time),
+            Survey::Awaits(_) if run.is_past(self.last_request + self.copies.time_limit()) => {
                 return Some(End::CutOff);
             }
             Survey::Awaits(_) => {

@@ -155,7 +155,10 @@ impl WaitDetector {
     }
 
     /// The requests that the copy has sent since we began to follow it, and that a server of `--via` has yet to answer.
-    fn unanswered<'a>(&self, run: &'a RunState) -> impl Iterator<Item = (Micros, &'a Call)> {
+    pub(super) fn unanswered<'a>(
+        &self,
+        run: &'a RunState,
+    ) -> impl Iterator<Item = (Micros, &'a Call)> {
         let own = run.log.between(self.since, run.now()).iter().filter(|it| self.is_own(it.copy));
         own.filter_map(|it| {
             Some((it.at, it.event.call().filter(|call| call.answer == Answer::Pending)?))

@@ -1,0 +1,96 @@
+//! `leasehold test --virtual-time`, on jobs that would take minutes or hours in real time.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::time::Duration;
+use std::{fs, thread};
+
+use leasehold_tests::command::leasehold;
+use tempfile::TempDir;
+
+use crate::test_hazards::CLIENT;
+
+/// Tests a script for bash, and returns the exit code and the JSON.
+fn test(folder: &TempDir, options: &[&str], script: &str) -> (i32, String) {
+    fs::write(folder.path().join("job"), format!("{CLIENT}{script}")).unwrap();
+    let words = [&["test", "--quiet", "--json", "--virtual-time"], options, &["--", "bash", "job"]];
+    let ended = leasehold(folder.path(), &words.concat());
+    (ended.code, ended.stdout + &ended.stderr)
+}
+
+/// A job with a TTL of a minute, which waits four minutes for its lock, and then does this.
+fn impatient(then: &str) -> String {
+    format!(
+        r#"until ask SET lock:job "$token" NX PX 60000; do ((++tries < 8)) || {then}; sleep 30; done
+        work; release lock:job"#
+    )
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_wait_of_minutes_is_seen_to_end_and_its_plan_keeps_that_patience() {
+    let folder = tempfile::tempdir().unwrap();
+    let (code, json) = test(&folder, &[], &impatient("break"));
+    assert!(code == 1 && json.contains("works_after_denial.toml --virtual-time"), "{json}");
+    let replay = ["--replay", "counterexamples/works_after_denial.toml"];
+    let plan = fs::read_to_string(folder.path().join(replay[1])).unwrap();
+    assert!(plan.contains("patience = \"5m\""), "{plan}");
+
+    let (code, json) = test(&folder, &replay, &impatient("{ sleep 40; break; }"));
+    assert_eq!(code, 1, "a longer wait is no fix: {json}");
+    let (code, json) = test(&folder, &replay, &impatient("exit 3"));
+    assert!(code == 0 && json.contains("time was virtual"), "{json}");
+}
+
+#[test]
+fn the_first_run_gets_more_time_for_a_long_ttl_unless_the_user_has_set_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let job = r#"ask SET lock:job "$token" NX PX 500000; sleep 400; release lock:job; exit 7"#;
+    let (_, json) = test(&folder, &[], job);
+    assert!(json.contains("exit code 7"), "{json}");
+    let (_, json) = test(&folder, &["--timeout", "5m"], job);
+    assert!(json.contains("within 5m"), "{json}");
+}
+
+#[test]
+fn a_blocking_command_times_out_as_punctually_as_in_real_time() {
+    let job = r#"began=${EPOCHREALTIME//[.,]/}
+        for _ in {1..10}; do ask BLPOP jobs 0.15; done
+        exit $(( (${EPOCHREALTIME//[.,]/} - began) < 4000000 ? 7 : 8 ))"#;
+    let (_, json) = test(&tempfile::tempdir().unwrap(), &[], job);
+    assert!(json.contains("exit code 7"), "{json}");
+}
+
+#[test]
+fn another_server_is_refused_unless_via_names_it_and_then_it_has_its_time() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let _ = BufReader::new(&client).read_line(&mut String::new());
+            for part in ["o", "k\n"] {
+                thread::sleep(Duration::from_millis(300));
+                let _ = client.write_all(part.as_bytes());
+            }
+        }
+    });
+    let folder = tempfile::tempdir().unwrap();
+    let job =
+        r#"exec 4<>"/dev/tcp/127.0.0.1/${MOCK##*:}"; echo hello >&4; read -t 10 -r <&4 && exit 7"#;
+    let project = format!(
+        "version = 1\n[test.job]\ncommand = 'bash job'\nvirtual-time = true\nenv.MOCK = '{address}'\n"
+    );
+    fs::write(folder.path().join("job"), job).unwrap();
+    fs::write(folder.path().join("leasehold.toml"), project).unwrap();
+
+    let refused = leasehold(folder.path(), &["test", "--quiet"]);
+    let said = refused.stderr;
+    assert!(
+        said.contains(&format!("bash connects to {address}")) && said.contains("--via"),
+        "{said}"
+    );
+    assert_eq!(refused.code, 2);
+    let options = ["test", "--json", "--via", "MOCK", "--verify", "true"];
+    let json = leasehold(folder.path(), &options).stdout;
+    assert!(json.contains("exit code 7"), "{json}");
+}

@@ -1,0 +1,38 @@
+//! How the defaults of `--patience` and `--timeout` grow with the program's TTL, where waiting is cheap.
+
+use crate::log::{Events, Log, Micros, SECOND, rounded};
+
+/// A key that lives longer is usually a marker or a cache entry. Even in virtual time, a program that polls for hours
+/// takes long.
+const LONGEST_TTL: Micros = 600 * SECOND;
+/// The usual default is this multiple of a TTL of two seconds.
+const TTLS_OF_PATIENCE: Micros = 5;
+const TTLS_OF_TIMEOUT: Micros = 30;
+
+/// The limits that grow. Those that the user has given do not.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Growing {
+    /// [`Options::patience`](crate::Options::patience).
+    pub patience: bool,
+    /// [`Options::timeout`](crate::Options::timeout).
+    pub timeout: bool,
+}
+
+/// The TTL that the limits follow, in whole seconds so that it is the same in each test. 0 if none is suitable.
+pub(crate) fn leading_ttl(ttls: impl Iterator<Item = Micros>) -> Micros {
+    let ttls = ttls.filter(|ttl| (0..=LONGEST_TTL + SECOND).contains(ttl));
+    rounded(ttls.max().unwrap_or(0)) / SECOND * SECOND
+}
+
+/// The same for a run whose locks are not known yet.
+pub(crate) fn leading_ttl_in(log: &Log) -> Micros {
+    leading_ttl(log.requests().filter_map(|(at, it)| Some(it.after.as_ref()?.expires - at)))
+}
+
+pub(crate) fn patience(least: Micros, ttl: Micros) -> Micros {
+    least.max(TTLS_OF_PATIENCE * ttl)
+}
+
+pub(crate) fn timeout(least: Micros, ttl: Micros) -> Micros {
+    least.max(TTLS_OF_TIMEOUT * ttl)
+}

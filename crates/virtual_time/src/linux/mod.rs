@@ -1,0 +1,105 @@
+//! Virtual time with ptrace and seccomp.
+//!
+//! The `clock` is a page that all processes share, and `vdso` lets them read it without a system call. The `filter`
+//! stops a thread at each call that concerns time, and the `tracer` passes that on to `waits`, `reads`, `timers`,
+//! `socket_timeouts` or `peers`. `pace` moves the clock.
+
+mod channel;
+mod clock;
+mod filter;
+mod pace;
+mod peers;
+mod reads;
+mod socket_timeouts;
+mod syscall;
+mod thread;
+mod timers;
+mod tracer;
+mod vdso;
+mod waits;
+
+use std::os::fd::BorrowedFd;
+use std::os::unix::net::UnixDatagram;
+use std::sync::OnceLock;
+use std::sync::atomic::Ordering::SeqCst;
+use std::{fs, io};
+
+use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::waitpid;
+use nix::unistd::{ForkResult, fork};
+
+use crate::{Refusal, Unavailable};
+use channel::Channel;
+use clock::Clock;
+use tracer::Tracer;
+use vdso::Patch;
+
+/// In the process that has entered virtual time: its clock, and its socket to the tracer.
+static ENTERED: OnceLock<(&Clock, UnixDatagram)> = OnceLock::new();
+
+fn forbidden<E: Into<io::Error>>(step: &'static str) -> impl FnOnce(E) -> Unavailable {
+    move |error| Unavailable::Forbidden(step, error.into())
+}
+
+/// Forks, and returns in the child, which is in virtual time from then on. The parent becomes the tracer, and exits with
+/// the child's code. However the tracer ends, the system kills all traced processes.
+///
+/// # Errors
+/// If the system forbids a step. The caller should then only report that, and exit.
+///
+/// # Panics
+/// If the process has more than one thread.
+pub fn enter() -> Result<(), Unavailable> {
+    let threads = fs::read_dir("/proc/self/task").map_err(forbidden("reading /proc"))?.count();
+    assert_eq!(threads, 1, "a fork would lose the other threads");
+    let clock = Clock::create().map_err(forbidden("shared memory"))?;
+    let patch = Patch::prepare().map_err(forbidden("reading the vDSO"))?;
+    let (of_child, of_tracer) = UnixDatagram::pair().map_err(forbidden("a pair of sockets"))?;
+    // SAFETY: no other thread exists that could hold a lock.
+    match unsafe { fork() }.map_err(forbidden("a further process"))? {
+        ForkResult::Child => {
+            // Until this process is traced, nothing else would end it with its parent.
+            rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
+                .map_err(forbidden("prctl"))?;
+            of_child.recv(&mut [0]).map_err(forbidden("a pair of sockets"))?;
+            filter::install().map_err(forbidden("a seccomp filter"))?;
+            ENTERED.get_or_init(|| (clock, of_child));
+            Ok(())
+        }
+        ForkResult::Parent { child } => {
+            let tracer = Tracer::attach(child, clock, patch, Channel::new(of_tracer));
+            let tracer = tracer.inspect_err(|_| {
+                let _ = kill(child, Signal::SIGKILL).and_then(|()| waitpid(child, None));
+            })?;
+            let code = pace::run(tracer);
+            // SAFETY: this only ends the process. Buffers and exit handlers belong to the child.
+            unsafe { libc::_exit(code) }
+        }
+    }
+}
+
+/// Whether this process has [entered](enter) virtual time.
+pub fn is_on() -> bool {
+    ENTERED.get().is_some()
+}
+
+/// The first refusal, if there was one. Nothing that has happened since can be trusted.
+pub fn refusal() -> Option<Refusal> {
+    channel::peek_refusal(&ENTERED.get()?.1)
+}
+
+/// Keeps the clock from jumping while output is on its way to the master of a pseudo-terminal. A thread of the kernel
+/// carries it there, so all traced threads may sleep meanwhile. The other end must be open already.
+///
+/// # Errors
+/// If the terminal cannot be sent to the tracer.
+pub fn watch_terminal(master: BorrowedFd<'_>) -> io::Result<()> {
+    ENTERED.get().map_or(Ok(()), |(_, socket)| channel::send_terminal(socket, master))
+}
+
+pub(crate) fn count_guard(change: i64, allows_peers: bool) {
+    if let Some((clock, _)) = ENTERED.get() {
+        clock.guards.fetch_add(change, SeqCst);
+        clock.guards_with_peers.fetch_add(change * i64::from(allows_peers), SeqCst);
+    }
+}

@@ -1,0 +1,213 @@
+//! The tracer's loop, which moves the clock and wakes the threads whose time has come.
+
+use std::collections::BTreeMap;
+use std::ptr;
+use std::sync::atomic::Ordering::SeqCst;
+
+use libc::{CLOCK_MONOTONIC, c_int};
+use nix::sys::signal::{SigSet, Signal};
+use nix::sys::time::TimeSpec;
+use nix::sys::{prctl, ptrace};
+use nix::time::ClockId;
+use nix::unistd::Pid;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use super::clock::{MICROSECOND, MILLISECOND, Nanos, real};
+use super::socket_timeouts::SocketTimeouts;
+use super::syscall::FOREVER;
+use super::thread::{Activity, State, Thread, status};
+use super::tracer::Tracer;
+
+/// Go's runtime sleeps for 20 µs at a time, so exact jumps would be slower than real time.
+const SHORTEST_JUMP: Nanos = MILLISECOND;
+/// The most CPU time that counts at once. If the machine has kept the tracer waiting, more would make timers late.
+const LONGEST_STEP: Nanos = 10 * MILLISECOND;
+/// A thread that falls asleep without a timeout tells nobody, so the tracer looks again after a growing pause.
+const SHORTEST_PAUSE: Nanos = 50 * MICROSECOND;
+const LONGEST_PAUSE: Nanos = 2 * MILLISECOND;
+
+/// What all threads together are doing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Situation {
+    Busy,
+    /// All sleep, and only a timer can wake one.
+    Asleep,
+    /// All sleep, and something outside may wake one.
+    AwaitsOutside,
+}
+
+struct Pace {
+    tracer: Tracer,
+    /// The CPU clock of each process, and its last reading.
+    cpu: BTreeMap<Pid, (ClockId, Nanos)>,
+    /// The time of the clock when CPU time was last added. Readings move the clock too, and must not count twice.
+    counted: Nanos,
+    /// The thread that was last found busy. It probably still is.
+    suspect: Option<Pid>,
+    /// The time of the clock when all threads were last looked at.
+    surveyed: Nanos,
+}
+
+/// Returns the exit code of the process that has entered virtual time.
+pub(super) fn run(tracer: Tracer) -> c_int {
+    let stops = SigSet::from(Signal::SIGCHLD);
+    // Without these three, the tracer is only slower, or refuses a program with hundreds of threads.
+    let _ = stops.thread_block();
+    let _ = prctl::set_timerslack(1);
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+
+    let clock = tracer.clock;
+    let mut pace =
+        Pace { tracer, cpu: BTreeMap::new(), counted: clock.now(), suspect: None, surveyed: 0 };
+    let mut pause = SHORTEST_PAUSE;
+    loop {
+        // A flood of stops must not keep the clock from moving.
+        if (0..64).take_while(|_| pace.tracer.handle_event()).count() > 0 {
+            pause = SHORTEST_PAUSE;
+        }
+        let situation = pace.survey();
+        if let Some(code) = pace.tracer.exit_code {
+            return code;
+        }
+        let now = clock.now();
+        let next = pace.next_timer().filter(|next| next - now < FOREVER / 2);
+        if let (Situation::Asleep, Some(next)) = (situation, next) {
+            pace.advance_to(if next > now { next.max(now + SHORTEST_JUMP) } else { now });
+        }
+        let has_woken = pace.wake();
+        // A thread that was interrupted will stop, which ends the pause.
+        if pace.awaits_stop() {
+            pause = LONGEST_PAUSE;
+        }
+        let began = real(CLOCK_MONOTONIC);
+        // SAFETY: both arguments outlive the call, and the third may be null.
+        unsafe {
+            libc::sigtimedwait(stops.as_ref(), ptr::null_mut(), TimeSpec::new(0, pause).as_ref())
+        };
+        if situation == Situation::AwaitsOutside && !has_woken {
+            pace.advance_to(now + (real(CLOCK_MONOTONIC) - began).min(LONGEST_STEP));
+        }
+        pause = LONGEST_PAUSE.min(2 * pause);
+    }
+}
+
+impl Pace {
+    fn advance_to(&mut self, instant: Nanos) {
+        self.tracer.clock.advance_to(instant);
+        self.counted = self.tracer.clock.now();
+    }
+
+    /// Moves the clock by the most CPU time that a process has used since the last call. Returns whether any has.
+    fn count_cpu_time(&mut self) -> bool {
+        let threads = &self.tracer.threads;
+        self.cpu.retain(|id, _| threads.contains_key(id));
+        for (id, thread) in threads {
+            if *id == thread.process && !self.cpu.contains_key(id) {
+                self.cpu.extend(ClockId::pid_cpu_clock_id(*id).map(|clock| (*id, (clock, 0))));
+            }
+        }
+        let used = self.cpu.values_mut().map(|(clock, last)| {
+            let reading = real(clock.as_raw());
+            reading - std::mem::replace(last, reading)
+        });
+        let most = used.max().unwrap_or(0);
+        self.advance_to(self.counted + most.min(LONGEST_STEP));
+        most > 0
+    }
+
+    /// The threads are looked at one by one, and a later one may wake an earlier one. So they only count as asleep if
+    /// no process has used a CPU meanwhile, and none has stopped for the tracer.
+    fn survey(&mut self) -> Situation {
+        if self.awaits_stop() {
+            return Situation::Busy;
+        }
+        self.count_cpu_time();
+        let Tracer { threads, channel, clock, socket_timeouts, .. } = &mut self.tracer;
+        let now = clock.now();
+        // Timeouts of sockets must also start beside a thread that never rests.
+        let needs_all = now > self.surveyed + LONGEST_STEP;
+        let suspect = self.suspect.and_then(|id| threads.get(&id));
+        if !needs_all && suspect.is_some_and(|thread| thread.activity() == Activity::Busy) {
+            return Situation::Busy;
+        }
+        channel.flush_terminals();
+        self.suspect = None;
+        let mut awaits_file_lock = false;
+        for (id, thread) in threads.iter_mut().rev() {
+            match look_at(*id, thread, socket_timeouts, now) {
+                Activity::Busy => self.suspect = Some(*id),
+                // The holder may be outside, such as a compiler that shares its cache.
+                Activity::Blocked(libc::SYS_flock | libc::SYS_fcntl, _) => awaits_file_lock = true,
+                Activity::Blocked(..) | Activity::Inactive => {}
+            }
+            if self.suspect.is_some() && !needs_all {
+                return Situation::Busy;
+            }
+        }
+        self.surveyed = now;
+        let awaits_outside = awaits_file_lock
+            || clock.guards.load(SeqCst) > 0
+            || self.tracer.peers.has_open_socket();
+        if self.suspect.is_some() || self.count_cpu_time() || self.tracer.handle_event() {
+            Situation::Busy
+        } else if awaits_outside {
+            Situation::AwaitsOutside
+        } else {
+            // Nothing can change during a jump.
+            self.surveyed = self.next_timer().unwrap_or(now);
+            Situation::Asleep
+        }
+    }
+
+    /// Whether a thread whose time has come has not run yet. The clock waits for it.
+    fn awaits_stop(&self) -> bool {
+        self.tracer.threads.values().any(|thread| thread.is_interrupted)
+    }
+
+    fn next_timer(&self) -> Option<Nanos> {
+        self.tracer.threads.values().filter_map(Thread::due).chain(self.tracer.timers.next()).min()
+    }
+
+    /// Fires the timers that are due. Returns whether there were any.
+    fn wake(&mut self) -> bool {
+        let now = self.tracer.clock.now();
+        if self.next_timer().is_none_or(|next| next > now) {
+            return false;
+        }
+        self.tracer.timers.fire(now);
+        let is_due = |thread: &Thread| thread.due().is_some_and(|due| due <= now);
+        for (id, thread) in self.tracer.threads.iter_mut().filter(|(_, thread)| is_due(thread)) {
+            let may_have_left_call = matches!(thread.state, State::OnSocket { .. })
+                && look_at(*id, thread, &self.tracer.socket_timeouts, now) == Activity::Busy;
+            if is_due(thread) && !may_have_left_call {
+                thread.is_interrupted = true;
+                self.suspect = Some(*id);
+                // This fails only for a thread that has been killed.
+                let _ = ptrace::interrupt(*id);
+            }
+        }
+        true
+    }
+}
+
+/// Returns what a thread is doing, and starts or ends the timeout of its socket.
+fn look_at(id: Pid, thread: &mut Thread, timeouts: &SocketTimeouts, now: Nanos) -> Activity {
+    let activity = thread.activity();
+    let Activity::Blocked(number, file) = activity else { return activity };
+    match (timeouts.of(id, number, file), &thread.state) {
+        (Some(timeout), State::Free | State::Interrupted { .. } | State::OnSocket { .. }) => {
+            let sleeps = status(id, "voluntary_ctxt_switches", 10);
+            let due = match thread.state {
+                State::OnSocket { due, sleeps: before } if before.is_none() || before == sleeps => {
+                    due
+                }
+                _ => now + timeout,
+            };
+            thread.state = State::OnSocket { due, sleeps };
+        }
+        (None, State::OnSocket { .. }) => thread.state = State::Free,
+        _ => {}
+    }
+    activity
+}
