@@ -134,7 +134,8 @@ impl<'a> Workers<'a> {
             return Ok(None);
         }
         let began = leasehold_rig::now();
-        let mut watch = (watched_runs > 0).then(|| Watch::new(Pid::from_child(&worker.child)));
+        let mut watch = (watched_runs > 0)
+            .then(|| Watch::new(Pid::from_child(&worker.child), self.test.settings.virtual_time));
         let mut has_started = false;
         let mut was_stopped = false;
         let mut deadline = None;
@@ -204,9 +205,10 @@ impl Player for Workers<'_> {
         let mut worker = kept.map_or_else(|| self.start(&order), Ok).map_err(system)?;
         let is_watched =
             order.is_first || order.is_checked() && !self.has_checked.swap(true, Ordering::Relaxed);
-        // In virtual time, each connection to another server is refused before it is made.
+        // In virtual time, only `--setup` and `--verify` can reach another server.
         let is_virtual = self.test.settings.virtual_time;
-        let is_watched = is_watched && !is_virtual;
+        let is_watched =
+            is_watched && (!is_virtual || order.harness.has_setup || order.harness.has_verify);
         if is_virtual && order.play.is_none() && !order.is_first {
             // Two runs that are to meet must start together, since little more than their start takes any time.
             started();

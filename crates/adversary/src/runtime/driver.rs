@@ -168,7 +168,8 @@ impl Driver {
             }
             if is_virtual && may_rest {
                 let deadline = self.run.borrow().deadline.get();
-                self.rest_before(deadline.min(next_analysis)).await;
+                // Oracles name no deadline. Their analysis only ends a run early, so it can wait a little for an event.
+                self.rest_before(deadline.min(next_analysis + 2 * SECOND)).await;
             }
         }
     }

@@ -194,6 +194,10 @@ impl Pace {
 /// Returns what a thread is doing, and starts or ends the timeout of its socket.
 fn look_at(id: Pid, thread: &mut Thread, timeouts: &SocketTimeouts, now: Nanos) -> Activity {
     let activity = thread.activity();
+    if activity == Activity::Inactive && matches!(thread.state, State::OnSocket { .. }) {
+        // A main thread that has ended stays listed, and would never answer an interruption.
+        thread.state = State::Free;
+    }
     let Activity::Blocked(number, file) = activity else { return activity };
     match (timeouts.of(id, number, file), &thread.state) {
         (Some(timeout), State::Free | State::Interrupted { .. } | State::OnSocket { .. }) => {

@@ -11,14 +11,16 @@ use crate::servers::job::tree::{self, send};
 /// A worker has the proxies, and all other processes of its run descend from it.
 pub(in crate::commands::test) struct Watch {
     worker: Pid,
+    /// Whether that process only keeps the virtual time, and its child has the proxies.
+    is_tracer: bool,
     /// Where the run has listened so far.
     listeners: BTreeSet<SocketAddr>,
     reported: BTreeSet<SocketAddr>,
 }
 
 impl Watch {
-    pub(in crate::commands::test) fn new(worker: Pid) -> Watch {
-        Watch { worker, listeners: BTreeSet::new(), reported: BTreeSet::new() }
+    pub(in crate::commands::test) fn new(worker: Pid, is_tracer: bool) -> Watch {
+        Watch { worker, is_tracer, listeners: BTreeSet::new(), reported: BTreeSet::new() }
     }
 
     /// Parents come first.
@@ -87,7 +89,10 @@ impl Watch {
 
     /// The program does nothing more, and the worker cleans up.
     pub(super) fn kill(&self) {
-        send(self.processes().get(1..).unwrap_or_default(), Signal::KILL);
+        send(
+            self.processes().get(1 + usize::from(self.is_tracer)..).unwrap_or_default(),
+            Signal::KILL,
+        );
         self.resume();
     }
 }
