@@ -26,6 +26,7 @@ mod rows;
 mod runner;
 mod scenarios;
 mod schedules;
+pub(crate) mod slowness;
 #[cfg(test)]
 pub(crate) mod stored_runs;
 mod table;

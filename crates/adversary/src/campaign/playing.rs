@@ -108,7 +108,9 @@ impl<P: Player> Campaign<'_, P> {
                 .show(Progress::Phase("scenarios in which the machine stalled", spoilt.len()));
             in_parallel(spoilt, threads, |cell| *cell = play(&cell[0].0));
         }
-        played.into_iter().flatten().collect()
+        let mut played = Vec::from_iter(played.into_iter().flatten());
+        self.confirm_slowness(profile, &mut played);
+        played
     }
 
     /// Plays further runs without faults, for the hazards that show in those. If jobs vary in length, only a long one

@@ -1,15 +1,18 @@
 //! The plans of the table of faults: each form does what it says, and a saved plan tells a mistake from its fix.
 
+use std::sync::OnceLock;
+
 use super::Program;
 use super::caller::Caller;
-use super::decisions::{Call, Decision, Mutant, Place, Reaction, Start};
+use super::decisions::{Call, Decision, Mutant, Place, Quorum, Reaction, Start};
 use super::experiments::{correct, learned};
 use super::job::Job;
 use super::link::Answer;
 use super::machine::Load;
 use crate::campaign::parallel::IS_SINGLE_THREADED;
+use crate::campaign::slowness::ALONE;
 use crate::log::{Events, Log, MS, SECOND};
-use crate::{CellResult, Fault, Hazard, Role, Step, Verdict};
+use crate::{CellResult, Fault, Hazard, Order, Player, Progress, Role, Step, Verdict};
 
 fn replay(job: Job, servers: usize, hazard: Hazard, faults: &[&str]) -> Program {
     let plan = format!(
@@ -177,4 +180,31 @@ fn a_plan_that_was_saved_for_one_server_keeps_its_hazard_after_other_faults() {
     let hazard = Hazard::NeedsAllNodes;
     let faults = ["down acquire#1 n0", "down renew#1 n1"];
     assert_eq!(replay(correct(), 3, hazard, &faults).outcome(hazard).verdict, Verdict::Found);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_need_for_all_servers_is_found_only_if_it_recurs_alone_nightly() {
+    struct Crowded([Program; 2], OnceLock<()>);
+    impl Player for Crowded {
+        type Error = ();
+        fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Log, ()> {
+            self.0[usize::from(self.1.get().is_some())].play(order, started)
+        }
+        fn show(&self, progress: Progress<'_>) {
+            if let Progress::Phase(ALONE, _) = progress {
+                self.1.get_or_init(|| ());
+            }
+        }
+    }
+    let needy = mutated(Decision::Needs(Call::Acquire, Quorum::All));
+    for (alone, verdict) in [(needy, Verdict::Found), (impatient(), Verdict::Clean)] {
+        let programs = [needy, alone].map(|job| Program::of_job(job, 3, Load::default()));
+        let player = Crowded(programs, OnceLock::new());
+        let results = crate::test(&player, &player.0[0].options).unwrap();
+        assert_eq!(
+            results.outcomes[&(Hazard::NeedsAllNodes, crate::Scope::Program)].verdict,
+            verdict
+        );
+    }
 }

@@ -24,7 +24,12 @@ fn count_pending(statuses: &[Status]) -> usize {
 fn next_hold(holds: &Holds, statuses: &[Status], last: Priority) -> Option<usize> {
     let pending = statuses.iter().enumerate().filter_map(|(index, status)| match status {
         Status::Pending(priority) if *priority <= last => Some((*priority, index)),
-        _ => None,
+        Status::Pending(_)
+        | Status::Played
+        | Status::Idle
+        | Status::Poll
+        | Status::Queued
+        | Status::EquivalentTo(_) => None,
     });
     let (best, index) = pending.clone().min()?;
     if !holds.have_passed_on_several {
