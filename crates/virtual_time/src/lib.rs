@@ -7,14 +7,19 @@
 //! [`enter`] leaves a *tracer* behind, which follows the system calls that concern time. What it cannot follow is a
 //! [`Refusal`]. Outside virtual time, the other functions do nothing.
 
-#[cfg_attr(all(target_os = "linux", target_arch = "x86_64"), path = "linux/mod.rs")]
-#[cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), path = "unsupported.rs")]
-mod system;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod linux;
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+mod unsupported;
 
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+use linux as system;
 use serde::{Deserialize, Serialize};
 #[cfg(unix)]
 pub use system::watch_terminal;
 pub use system::{enter, is_on, refusal};
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+use unsupported as system;
 
 /// Why this machine has no virtual time.
 #[derive(Debug, thiserror::Error)]
