@@ -66,7 +66,8 @@ impl RealSpeed {
         RealSpeed { allows_peers: false }
     }
 
-    /// Also lets all processes connect to the outside. Such a connection keeps the real speed until it is closed.
+    /// Keeps the clock at real speed, and lets all traced processes connect to the outside. Such a connection keeps that
+    /// speed until it is closed.
     pub fn with_peers() -> RealSpeed {
         system::count_guard(1, true);
         RealSpeed { allows_peers: true }

@@ -23,6 +23,7 @@ use crate::secrets::program::masked_line;
 use crate::servers::job::child::this_program;
 
 const POLL: Duration = Duration::from_millis(50);
+/// How long a worker that has exceeded its limit in real time gets to clean up.
 const CLEAN_UP: Duration = Duration::from_secs(10);
 /// The pause between two looks at the connections of a run. It is also at least as long as the last look.
 const WATCH: Duration = Duration::from_millis(3);

@@ -5,7 +5,7 @@ use crate::log::{Events, Log, Micros, SECOND, rounded};
 /// A key that lives longer is usually a marker or a cache entry. Even in virtual time, a program that polls for hours
 /// takes long.
 const LONGEST_TTL: Micros = 600 * SECOND;
-/// The usual default is this multiple of a TTL of two seconds.
+/// Patience grows to this many TTLs. For a TTL of two seconds, that is its default in real time.
 const TTLS_OF_PATIENCE: Micros = 5;
 const TTLS_OF_TIMEOUT: Micros = 30;
 
@@ -24,7 +24,7 @@ pub(crate) fn leading_ttl(ttls: impl Iterator<Item = Micros>) -> Micros {
     rounded(ttls.max().unwrap_or(0)) / SECOND * SECOND
 }
 
-/// The same for a run whose locks are not known yet.
+/// The TTL that the limits follow while no lock is known yet, taken from all keys that the run has stored.
 pub(crate) fn leading_ttl_in(log: &Log) -> Micros {
     leading_ttl(log.requests().filter_map(|(at, it)| Some(it.after.as_ref()?.expires - at)))
 }

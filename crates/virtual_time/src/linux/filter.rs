@@ -37,6 +37,7 @@ pub(super) fn install() -> io::Result<()> {
 fn compile() -> Result<BpfProgram, BackendError> {
     let is_set = |index| SeccompCondition::new(index, Qword, Ne, 0);
     let compare = |index, how, value: c_int| SeccompCondition::new(index, Dword, how, value as u64);
+    // A call without rules always stops. `clock_gettime` and `sendto` get rules below, which narrow that.
     let always = [&reads::CALLS[..], &timers::CALLS, &peers::CALLS, &[SYS_io_uring_setup]].concat();
     let mut rules = BTreeMap::from_iter(always.into_iter().map(|number| (number, Vec::new())));
     let mut only_if = |number, conditions| {

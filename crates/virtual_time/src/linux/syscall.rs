@@ -83,7 +83,7 @@ impl Syscall {
         self.store()
     }
 
-    /// The same before the call has run, which it then does not.
+    /// Skips a call that is about to run, and gives the thread these registers and a result instead.
     pub(super) fn skip(mut self, result: i64) -> nix::Result<()> {
         self.registers.orig_rax = u64::MAX;
         self.finish(result)

@@ -49,9 +49,9 @@ pub(super) enum State {
 pub(super) enum Activity {
     /// The thread runs, or waits for a CPU, the disk or the tracer.
     Busy,
-    /// It sleeps in the call with this number and first argument.
+    /// The thread sleeps in the call with this number and first argument.
     Blocked(c_long, u64),
-    /// It is stopped, or has ended.
+    /// The thread is stopped, has ended, or waits for the child of its `vfork`.
     Inactive,
 }
 
@@ -77,6 +77,8 @@ impl Thread {
         }
     }
 
+    /// What the thread is doing, according to its files `syscall` and `stat` in `/proc`.
+    ///
     /// Neither file would do alone. In `stat`, a thread has an `S` while it only prepares to sleep. `syscall` waits until
     /// the thread has left its CPU, but takes one that is being woken for blocked.
     pub(super) fn activity(&self) -> Activity {
