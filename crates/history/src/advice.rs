@@ -1,5 +1,6 @@
 //! What to change, for each cause.
 
+use crate::lateness::{Lateness, longer_ttl};
 use crate::words::duration;
 use crate::{Cause, Clue, Finding, Meaning};
 
@@ -11,18 +12,6 @@ pub fn advice(cause: Cause, findings: &[&Finding]) -> String {
     clues.sort_by_key(|clue| clue.name());
     clues.dedup_by_key(|clue| clue.name());
     let silence = findings.iter().filter_map(|finding| finding.longest_silence).max();
-    if let Some(silence) = silence.filter(|_| cause != Cause::ServerStalled) {
-        // Rounded up, so that it does suffice.
-        let step = match silence {
-            ..1_000_000 => 10_000,
-            1_000_000..600_000_000 => 100_000,
-            600_000_000..7_200_000_000 => 60_000_000,
-            _ => 360_000_000,
-        };
-        let ttl = duration(((silence + 1_000) / step + 1) * step);
-        let silence = duration(silence);
-        text += &format!("A TTL of {ttl} would have sufficed: the longest silence was {silence}. ");
-    }
     clues.iter().for_each(|clue| text += &format!("{} ", hint(clue)));
     if !clues.is_empty() && examples().all(|example| example.clue.as_ref().is_some_and(has_remedy))
     {
@@ -30,7 +19,14 @@ pub fn advice(cause: Cause, findings: &[&Finding]) -> String {
     }
     let was_punctual =
         silence.is_none() && examples().any(|example| example.clue == Some(Clue::RenewalRejected));
-    text += remedy(if was_punctual { Cause::WriteRefused } else { cause });
+    let is_expiry = matches!(cause, Cause::TakenAfterExpiry | Cause::ExpiredNobodyHolds);
+    if was_punctual {
+        text += remedy(Cause::WriteRefused);
+    } else if is_expiry && !findings.is_empty() {
+        text += &after_expiry(findings, silence);
+    } else {
+        text += remedy(cause);
+    }
     let mut evidence = examples().flat_map(|example| &example.evidence);
     if matches!(cause, Cause::NoTtl | Cause::CrashBlocksLock)
         && examples().any(|example| example.clue.is_none())
@@ -46,6 +42,18 @@ pub fn advice(cause: Cause, findings: &[&Finding]) -> String {
     text
 }
 
+/// The advice for expired leases with this longest `silence`. A finding keeps only a few examples, and a longer TTL must
+/// have sufficed for its other leases too.
+fn after_expiry(findings: &[&Finding], silence: Option<i64>) -> String {
+    let examples = findings.iter().flat_map(|finding| &finding.examples);
+    let others =
+        Vec::from_iter(examples.filter_map(|it| it.lateness).filter(|it| !it.is_overrun()));
+    let are_all_overruns = findings.iter().all(|finding| finding.overruns == finding.count);
+    Lateness::advice(&others)
+        .or_else(|| silence.filter(|_| are_all_overruns).map(longer_ttl))
+        .unwrap_or_else(|| "Renew in time, and end the work when the lease ends.".to_owned())
+}
+
 /// Whether its hint replaces the usual remedy.
 fn has_remedy(clue: &Clue) -> bool {
     matches!(
@@ -53,6 +61,7 @@ fn has_remedy(clue: &Clue) -> bool {
         Clue::ReleasedBefore
             | Clue::ReleasedAfterDenial
             | Clue::OwnWrite
+            | Clue::ScoreUnchanged
             | Clue::Unattended
             | Clue::RefusedRenewals(..)
             | Clue::SplitVote(_)
@@ -136,6 +145,9 @@ fn hint(clue: &Clue) -> String {
         }
         Clue::StoredDeadline => {
             "The value is a deadline on a client's clock: let the server expire the key instead."
+        }
+        Clue::ScoreUnchanged => {
+            "The renewals left the holder's score as it was, so a trim removed it. Let each store a later score, without NX or LT."
         }
         Clue::ShorterTtl => "The renewals set less than the full TTL.",
         Clue::RenewalRejected => {

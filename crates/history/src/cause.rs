@@ -141,6 +141,8 @@ pub enum Clue {
     StoredDeadline,
     /// Renewals have set less than the full TTL.
     ShorterTtl,
+    /// Renewals have left the score by which a semaphore trims its members.
+    ScoreUnchanged,
     /// The server has answered a renewal with an error.
     RenewalRejected,
     /// The holder has locked more than once, and has not unlocked as often.
@@ -187,6 +189,7 @@ impl Clue {
             Clue::SharedToken => "shared_token",
             Clue::StoredDeadline => "stored_deadline",
             Clue::ShorterTtl => "shorter_ttl",
+            Clue::ScoreUnchanged => "score_unchanged",
             Clue::Reentry => "reentry",
             Clue::RenewalRejected => "renewal_rejected",
             Clue::ReleasedBefore => "released_before",

@@ -1,4 +1,4 @@
-//! What a report cannot tell: commands that nothing explains, and locks that can fail without a trace.
+//! What a report cannot tell: commands that nothing explains, locks that can fail without a trace, and guesses.
 
 use crate::report::Mark;
 
@@ -116,6 +116,32 @@ impl BlindSpot {
                 "the texts of its scripts are missing; record after SCRIPT FLUSH"
             }
             BlindSpot::NoReplies => "only replies show its outcomes",
+        }
+    }
+}
+
+/// A guess without which an error would be none. Such an error is only a warning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Assumption {
+    /// A `DEL` without a token did not come from the holder.
+    SenderOfDeletion,
+    /// One of several servers grants the lock alone.
+    IndependentServers,
+}
+
+impl Assumption {
+    /// The guess, and what would settle it.
+    pub fn words(self) -> &'static str {
+        match self {
+            Assumption::SenderOfDeletion => {
+                "This assumes that a plain DEL did not come from the holder, as its address suggests. The holder \
+                 has not come back to show that."
+            }
+            Assumption::IndependentServers => {
+                "This assumes that each server grants the lock alone. If they vote, as in Redlock, this attempt \
+                 never held it. If they do not, diagnose each log by itself."
+            }
         }
     }
 }

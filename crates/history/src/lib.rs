@@ -45,6 +45,7 @@ mod client;
 mod doubt;
 mod judge;
 mod label;
+mod lateness;
 pub mod monitor;
 mod names;
 mod note;
@@ -54,6 +55,7 @@ mod reply;
 mod report;
 mod request;
 mod shadow;
+mod stated_time;
 mod summary;
 mod tally;
 mod verb;
@@ -63,6 +65,7 @@ pub mod words;
 pub use advice::{advice, remedy};
 pub use cause::{Cause, Clue, Severity};
 pub use caveats::{Caveat, CaveatInput, POSSIBLE_LOCK, SAVED_CAVEAT, collect_saved_caveat};
+pub use lateness::{Comeback, Difference, Lateness};
 pub use leasehold_failures::LockFailure;
 pub use names::{Token, says_lock};
 pub use note::Note;
@@ -70,8 +73,8 @@ pub use recording::{RECORDING, RECORDING_VERSION, Recorder};
 pub use redact::Redactor;
 pub use reply::Reply;
 pub use report::{
-    BlindSpot, Evidence, Finding, Incident, KeyStats, LeaseEnd, LeaseSummary, Mark, Meaning,
-    NodeStats, NodeSummary, Reason, Report, SecondHolder, Spread, Unexplained,
+    Assumption, BlindSpot, Evidence, Finding, Incident, KeyStats, LeaseEnd, LeaseSummary, Mark,
+    Meaning, NodeStats, NodeSummary, Reason, Report, SecondHolder, Spread, Unexplained,
 };
 pub use request::{ChangedKey, Command, Request};
 pub use shadow::{Event, History, MAX_NODES, Options};

@@ -110,25 +110,6 @@ pub(crate) fn near_miss(stored: &[u8], presented: &[u8]) -> Option<Clue> {
     }
 }
 
-/// In the hash of a value, it precedes the deadline that the value was, in units of [`DEADLINE_UNIT`].
-pub(crate) const DEADLINE: &str = "#until-";
-pub(crate) const DEADLINE_UNIT: i64 = 10_000;
-
-/// The time that a value stands for, if that is within a day of `now`, in any unit from seconds on.
-pub(crate) fn deadline(value: &[u8], now: i64) -> Option<i64> {
-    let is_near = |time: &i64| time.abs_diff(now) < 86_400_000_000;
-    if let Some(rest) = value.strip_prefix(DEADLINE.as_bytes()) {
-        let digits = str::from_utf8(rest).ok()?.split('-').next()?;
-        return i64::from_str_radix(digits, 16).ok()?.checked_mul(DEADLINE_UNIT).filter(is_near);
-    }
-    if !(10..=20).contains(&value.len()) || value[0] != b'1' {
-        return None;
-    }
-    let time: f64 = str::from_utf8(value).ok()?.parse().ok()?;
-    let times = [1e6, 1e3, 1.0, 1e-3].into_iter().map(|unit| (time * unit) as i64);
-    times.into_iter().find(is_near)
-}
-
 /// What `DIGEST` answers for a value, and `IFDEQ` compares.
 pub(crate) fn digest_of(value: &[u8]) -> u64 {
     xxhash_rust::xxh3::xxh3_64(value)

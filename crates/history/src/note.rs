@@ -10,6 +10,8 @@ const CLIENT: &[u8] = b"leasehold-1";
 pub enum Note {
     /// The server is being watched. So the log reaches this time, and a silence in it is no sign of a stall.
     Watching,
+    /// The server grants locks alone, as a shard of a cluster does, or the one primary that clients use.
+    Alone,
     /// The server has kept a command waiting between these times on its clock, and ran no other.
     Stalled { from: i64, until: i64 },
     /// The answer to a question of [`History::take_questions`](crate::History::take_questions).
@@ -29,6 +31,7 @@ impl Note {
         request.client.extend_from_slice(CLIENT);
         match self {
             Note::Watching => request.push(0, ["WATCHING"]),
+            Note::Alone => request.push(0, ["ALONE"]),
             Note::Stalled { from, until } => {
                 request.push(0, ["STALLED", &from.to_string(), &until.to_string()])
             }
@@ -44,6 +47,7 @@ impl Note {
         let command = (request.client == CLIENT).then(|| request.commands().next())??;
         match command.word(0) {
             b"WATCHING" => Some(Note::Watching),
+            b"ALONE" => Some(Note::Alone),
             b"STALLED" => Some(Note::Stalled {
                 from: number(command.word(1))?,
                 until: number(command.word(2))?,

@@ -1,6 +1,6 @@
 //! Writes requests without their secrets, such that they have the same history.
 //!
-//! Commands, keys, options and TTLs stay. Any other word becomes a salted hash that keeps what `classify` asks
+//! Commands, keys, options, TTLs and scores that are times stay. Any other word becomes a salted hash that keeps what `classify` asks
 //! of it: what it equals, which token it contains or resembles, whether it is short or long, and whether it is
 //! a number, a time, a plain word or a document. Of a deadline that a client stores, it keeps the time, and of
 //! a token with a label, the label.
@@ -9,13 +9,12 @@ use crate::classify::access::{Access, accesses, is_any};
 use crate::classify::answered::ttl_argument;
 use crate::classify::script::{is_time, looks_like_token};
 use crate::classify::text::outline;
-use crate::classify::{MAX_TOKEN, MIN_UNIQUE_TOKEN};
+use crate::classify::{MAX_TOKEN, MIN_UNIQUE_TOKEN, sorted_set};
 use crate::label::{label, with_hashed_token};
 use crate::monitor::write;
-use crate::names::{
-    DEADLINE, DEADLINE_UNIT, Token, as_digest, core, deadline, digest_of, process_and_thread,
-};
+use crate::names::{Token, as_digest, core, digest_of, process_and_thread};
 use crate::request::{Command, Request, number};
+use crate::stated_time::{Lifetime, Timestamp};
 use crate::verb::Verb;
 use crate::{Map, fingerprint};
 
@@ -45,7 +44,7 @@ pub struct Redactor {
     /// Fingerprints of keys that were written. A script may get them as arguments.
     keys: Map<u64, ()>,
     /// Those that are deadlines, with their times.
-    deadlines: Map<u64, i64>,
+    deadlines: Map<u64, Timestamp>,
     /// The lengths of these values, by the fingerprint of their start.
     token_lengths: Map<u64, usize>,
     /// Fingerprints of the texts that [`new_script`](Self::new_script) has seen.
@@ -84,6 +83,7 @@ impl Redactor {
                 if is_migrated_key(command, position) { word } else { b"(redacted)" }.to_vec()
             } else if self.keeps_values
                 || is_syntax(command, position)
+                || sorted_set::is_syntax_or_time(command, position, request.at)
                 || index == 0 && Some(word) == ttl
                 || keys.binary_search(&word).is_ok()
                 || command.verb.is_script() && self.keys.contains_key(&fingerprint(word))
@@ -166,9 +166,9 @@ impl Redactor {
         let has_ttl =
             |call: &Command<'_>| (0..call.words().len()).any(|position| is_ttl(*call, position));
         let is_known = |word: &[u8]| self.tokens.contains_key(&fingerprint(word));
-        let ttl = ttl_argument(arguments().filter(|word| !is_known(word)), now)
+        let (ttl, lifetime) = ttl_argument(arguments().filter(|word| !is_known(word)), now)
             .filter(|_| !calls.iter().any(has_ttl))?;
-        if deadline(ttl, now).is_some() {
+        if matches!(lifetime, Lifetime::Until(_)) {
             return Some(ttl);
         }
         let token = arguments()
@@ -185,7 +185,7 @@ impl Redactor {
         let Some(command) = request.commands().next() else { return };
         accesses(command, 0, |_, access| {
             if let Access::Store { value, .. } = access
-                && let Some(at) = deadline(value, request.at)
+                && let Some(at) = Timestamp::of(value, request.at)
             {
                 self.deadlines.insert(fingerprint(value), at);
             }
@@ -224,7 +224,7 @@ impl Redactor {
         } else if let Some(label) = label(word) {
             with_hashed_token(self.digest(word), label)
         } else if let Some(at) = self.deadlines.get(&fingerprint(word)) {
-            [format!("{DEADLINE}{:x}-", at / DEADLINE_UNIT).into_bytes(), digits()].concat()
+            [at.hash_prefix().into_bytes(), digits()].concat()
         } else if let Some((process, _)) = process_and_thread(word) {
             [self.hash_whole(process), b":".to_vec(), digits()].concat()
         } else if let Some(core) = core(word).filter(|core| core.len() < word.len()) {

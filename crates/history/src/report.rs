@@ -2,8 +2,9 @@
 //!
 //! Keys and addresses are the users' text, with any control characters.
 
-use crate::cause::{Cause, Clue};
-pub use crate::doubt::{BlindSpot, Reason, Unexplained};
+use crate::cause::{Cause, Clue, Severity};
+pub use crate::doubt::{Assumption, BlindSpot, Reason, Unexplained};
+use crate::lateness::Lateness;
 use crate::names::Token;
 use crate::verb::Verb;
 
@@ -96,10 +97,26 @@ pub struct Finding {
     pub seen: u64,
     /// How many of them had a second holder.
     pub second_holders: u64,
-    /// After an expiry: the longest time for which a holder sent nothing. A TTL above it would have sufficed.
+    /// After an expiry: the longest time for which a holder sent nothing.
     pub longest_silence: Option<i64>,
-    /// The first three; those that are seen are preferred.
+    /// How many of the leases rest on an [assumption](Incident::assumption).
+    pub assumed: u64,
+    /// How many of the leases [only needed more time](Lateness::is_overrun).
+    pub(crate) overruns: u64,
+    /// The first three. Those that are seen are preferred, and then those without an assumption.
     pub examples: Vec<Incident>,
+}
+
+impl Finding {
+    /// The guess that the finding rests on, if none of its leases does without one.
+    pub fn assumption(&self) -> Option<Assumption> {
+        self.examples.first()?.assumption
+    }
+
+    /// The severity of its cause, but a guess convicts nobody.
+    pub fn severity(&self) -> Severity {
+        if self.assumption().is_some() { Severity::Warning } else { self.cause.severity() }
+    }
 }
 
 /// One cause in one lease.
@@ -114,8 +131,10 @@ pub struct Incident {
     pub evidence: Vec<Evidence>,
     /// The last TTL of the lease.
     pub ttl: Option<i64>,
-    /// After an expiry: for how long the holder sent nothing.
-    pub silence: Option<i64>,
+    /// After an expiry: how the holder came to be late.
+    pub lateness: Option<Lateness>,
+    /// The guess without which this would be no error.
+    pub assumption: Option<Assumption>,
     /// The connection that deleted, overwrote or flushed the key.
     pub culprit: Option<String>,
     /// Another client that got the lock before the holder could know of its loss, or while it ignored the loss.

@@ -48,7 +48,7 @@ pub struct Summary<'a> {
     pub keys: Vec<&'a KeyStats>,
 }
 
-/// All findings of one cause.
+/// All findings with the same cause and assumption.
 #[derive(Debug)]
 pub struct Group<'a> {
     pub cause: Cause,
@@ -63,9 +63,9 @@ impl<'a> Summary<'a> {
     /// Sorts the findings and the keys.
     pub fn new(reading: &'a Reading, options: SummaryOptions<'a>) -> Summary<'a> {
         let report = &reading.report;
-        let group = |findings: &'a [Finding]| {
+        let group = |findings: &[&'a Finding]| {
             let cause = findings[0].cause;
-            let mut findings: Vec<_> = findings.iter().collect();
+            let mut findings = findings.to_vec();
             findings.sort_by_key(|it| Reverse((it.count, it.seen)));
             Group {
                 cause,
@@ -74,8 +74,10 @@ impl<'a> Summary<'a> {
                 escape: options.escape,
             }
         };
-        let mut groups: Vec<_> =
-            report.findings.chunk_by(|a, b| a.cause == b.cause).map(group).collect();
+        let kind = |finding: &&Finding| (finding.cause, finding.assumption());
+        let mut findings = Vec::from_iter(&report.findings);
+        findings.sort_by_key(kind);
+        let mut groups: Vec<_> = findings.chunk_by(|a, b| kind(a) == kind(b)).map(group).collect();
         groups.sort_by_key(Group::severity);
         let mut ranks = BTreeMap::new();
         for (rank, finding) in groups.iter().flat_map(|group| &group.findings).enumerate() {
@@ -241,9 +243,9 @@ impl<'a> Summary<'a> {
 }
 
 impl Group<'_> {
-    /// That of the cause, unless it is allowed.
+    /// The severity of its findings, unless they are allowed.
     pub fn severity(&self) -> Severity {
-        if self.is_allowed { Severity::Note } else { self.cause.severity() }
+        if self.is_allowed { Severity::Note } else { self.findings[0].severity() }
     }
 
     /// The number of incidents.
@@ -270,9 +272,13 @@ impl Group<'_> {
         });
         let times = counted(self.count(), "time");
         let text = format!("{times} ({basis}) on {}", list(keys, max_keys));
-        match self.findings.iter().map(|it| it.second_holders).sum::<u64>() {
+        let text = match self.findings.iter().map(|it| it.second_holders).sum::<u64>() {
             0 => text,
             count => format!("{text}; {count} with a second holder"),
+        };
+        match self.findings[0].assumption() {
+            Some(assumption) => format!("{text}. {}", assumption.words()),
+            None => text,
         }
     }
 

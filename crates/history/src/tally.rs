@@ -11,7 +11,7 @@ use crate::report::{
     Unexplained,
 };
 use crate::shadow::state::{Certainty, Key};
-use crate::{Map, NEVER, fingerprint};
+use crate::{Lateness, Map, NEVER, Spread, fingerprint};
 
 /// So many keys have an entry of their own, and as many patterns.
 const MAX_ROWS: usize = 2_000;
@@ -168,7 +168,26 @@ impl Tally {
         }
     }
 
+    /// Tells each expired lease how often its lock is renewed, on its own key or on one like it.
+    fn compare_with_other_leases(&mut self) {
+        let mut renewals: BTreeMap<_, Spread> = BTreeMap::new();
+        for row in &self.rows {
+            renewals
+                .entry((row.database, pattern(row.key.as_bytes())))
+                .or_default()
+                .merge(row.renewals);
+        }
+        for finding in self.findings.values_mut() {
+            let usual = renewals
+                .get(&(finding.database, pattern(finding.key.as_bytes())))
+                .and_then(Spread::mean);
+            let expired = finding.examples.iter_mut().filter_map(|it| it.lateness.as_mut());
+            expired.for_each(|lateness| lateness.usual_interval = usual);
+        }
+    }
+
     pub(crate) fn into_report(mut self, nodes: Vec<NodeStats>) -> Report {
+        self.compare_with_other_leases();
         self.doubt_frequent_losses();
         self.unexplained.retain(|(row, reason, _), _| {
             let KeyStats { key, database, .. } = &self.rows[*row];
@@ -226,13 +245,18 @@ fn add(findings: &mut Findings, id: (Cause, u32, String), incident: &Incident) {
         seen: 0,
         second_holders: 0,
         longest_silence: None,
+        assumed: 0,
+        overruns: 0,
         examples: Vec::new(),
     });
     finding.count += 1;
     finding.seen += u64::from(incident.is_seen);
     finding.second_holders += u64::from(incident.second_holder.is_some());
-    finding.longest_silence = finding.longest_silence.max(incident.silence);
-    let place = finding.examples.partition_point(|it| it.is_seen >= incident.is_seen);
+    finding.longest_silence = finding.longest_silence.max(incident.lateness.map(|it| it.silence));
+    finding.assumed += u64::from(incident.assumption.is_some());
+    finding.overruns += u64::from(incident.lateness.is_some_and(Lateness::is_overrun));
+    let weight = |it: &Incident| (it.is_seen, it.assumption.is_none());
+    let place = finding.examples.partition_point(|it| weight(it) >= weight(incident));
     if place < MAX_EXAMPLES {
         finding.examples.insert(place, incident.clone());
         finding.examples.truncate(MAX_EXAMPLES);

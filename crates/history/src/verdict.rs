@@ -11,7 +11,7 @@ impl Report {
         let errors = self
             .findings_but(allowed)
             .filter(|finding| finding.cause.severity() == Severity::Error);
-        errors.map(|finding| finding.count).sum()
+        errors.map(|finding| finding.count - finding.assumed).sum()
     }
 
     /// The answer, and how bad it is; `None` if nothing is wrong.
@@ -29,8 +29,9 @@ impl Report {
         let unexplained = self.unexplained.iter().map(|command| command.count).sum();
         let possible =
             self.possible_findings.iter().filter(|finding| !allowed.contains(&finding.cause));
+        let assumed = self.findings_but(allowed).map(|finding| finding.assumed);
         let doubts = [
-            (possible.map(|finding| finding.count).sum(), "possible lock failure"),
+            (possible.map(|finding| finding.count).chain(assumed).sum(), "possible lock failure"),
             (stuck.len() as u64, "stuck lock"),
             (refused, "refused release"),
             (unexplained, "unexplained command"),

@@ -102,7 +102,9 @@ fn class_of_line(meaning: Meaning) -> Option<&'static str> {
 
 fn class_of_finding(summary: &Summary<'_>, incident: &Incident) -> &'static str {
     let is_allowed = summary.options.allowed.contains(&incident.cause);
-    let is_failure = incident.cause.severity() == Severity::Error && !is_allowed;
+    let is_failure = incident.cause.severity() == Severity::Error
+        && incident.assumption.is_none()
+        && !is_allowed;
     if is_failure { "point error" } else { "point warning" }
 }
 

@@ -1,5 +1,6 @@
 //! What single Redis commands do to their keys.
 
+use super::sorted_set::Addition;
 use crate::NEVER;
 use crate::names::{as_digest, digest_of};
 use crate::request::{Command, number};
@@ -136,7 +137,7 @@ fn set_options<'a>(
 }
 
 /// Calls `visit` with each key of a command that ran at `now`, and with what the command does to that key. A command
-/// that is not modelled yields [`Access::Unknown`] for its first argument, and so do most options that are not
+/// that is not modelled yields [`Access::Unknown`] for its first argument, and so does an option that is not
 /// modelled. Scripts, flushes and some other commands, such as `TYPE` and `MIGRATE`, yield nothing.
 pub(crate) fn accesses<'a>(
     command: Command<'a>,
@@ -180,7 +181,9 @@ pub(crate) fn accesses<'a>(
             command.words_from(1).for_each(|key| visit(key, Access::Delete(Always)))
         }
         DelEx if length == 2 => visit(key, Access::Delete(Always)),
-        DelEx if is_any(word(2), &["IFEQ", "IFDEQ"]) => visit(key, Access::Delete(Equals(word(3)))),
+        DelEx if length == 4 && is_any(word(2), &["IFEQ", "IFDEQ"]) => {
+            visit(key, Access::Delete(Equals(word(3))))
+        }
         DelIfEq => visit(key, Access::Delete(Equals(word(2)))),
         Expire => visit(key, expire(SECOND, 0)),
         PExpire => visit(key, expire(MILLISECOND, 0)),
@@ -200,11 +203,15 @@ pub(crate) fn accesses<'a>(
         }
         HSetNx => visit(key, add(word(2), word(3), Missing)),
         HIncrBy if word(3).starts_with(b"-") => visit(key, Access::Decrement(word(2))),
-        HIncrBy | SAdd => visit(key, add(word(2), b"", Always)),
-        ZAdd if word(2).eq_ignore_ascii_case(b"XX") => {
-            visit(key, add(word(length - 1), b"", Condition::Exists));
+        HIncrBy => visit(key, add(word(2), b"", Always)),
+        SAdd => command.words_from(2).for_each(|member| visit(key, add(member, b"", Always))),
+        // The other options decide only which score a member has.
+        ZAdd if Addition(command).is_followed() => {
+            let condition = if Addition(command).has("XX") { Condition::Exists } else { Always };
+            Addition(command)
+                .pairs()
+                .for_each(|(_, member)| visit(key, add(member, b"", condition)));
         }
-        ZAdd => visit(key, add(word(length - 1), b"", Always)),
         HDel | ZRem | SRem => {
             command.words_from(2).for_each(|it| visit(key, Access::RemoveMember(it)))
         }
@@ -213,10 +220,10 @@ pub(crate) fn accesses<'a>(
         Other if is_any(word(0), &["RENAME", "RENAMENX", "COPY"]) => {
             command.words_from(1).take(2).for_each(|key| visit(key, unknown));
         }
-        DelEx | Restore | Other => visit(key, unknown),
+        DelEx | ZAdd | Restore | Other => visit(key, unknown),
         // A lease that migrates is picked up at the server where its key arrives, with `RESTORE-ASKING`.
         Migrate => {}
-        // Semaphores remove expired members with this command. We treat that as an expiry, and not as a write.
+        // Semaphores remove expired members with this command. `shadow/scores.rs` treats that as an expiry, and no write.
         ZRemRangeByScore => {}
         Eval | EvalSha | Fcall | EvalRo | EvalShaRo | FcallRo | Script | FlushAll | FlushDb
         | SwapDb | Type | Watch | StrLen | ZRange | Keys | Echo | Publish | SPublish

@@ -2,12 +2,12 @@
 
 use super::access::{MILLISECOND, SECOND};
 use super::roles::{Role, Roles};
-use super::script::{ScriptRun, is_time, looks_like_token};
+use super::script::{ScriptRun, looks_like_token};
 use super::text::ScriptText;
 use super::{Claim, Form, KeyFacts, Operation, Outcome, TokenFacts};
-use crate::names::deadline;
 use crate::reply::Reply;
 use crate::request::number;
+use crate::stated_time::Lifetime;
 use crate::verb::Verb;
 
 /// Unless the text of its script tells the unit, a smaller TTL is taken to be in seconds.
@@ -19,21 +19,18 @@ const MAX_KEYS: usize = 3;
 /// A timestamp more than this far in the future is a deadline. An earlier one is a reading of the client's clock.
 const MIN_DEADLINE: i64 = 20_000;
 
-/// The argument of a script that is most likely its TTL: a timestamp in the future, or else the largest number. The
-/// current time, which clients pass too, and numbers that a saved log has hidden do not count.
+/// The argument of a script that is most likely its TTL, and what it says: a timestamp in the future, or else the largest
+/// number. The current time, which clients pass too, and numbers that a saved log has hidden do not count.
 pub(crate) fn ttl_argument<'a>(
     arguments: impl Iterator<Item = &'a [u8]>,
     now: i64,
-) -> Option<&'a [u8]> {
-    let is_ttl = |word: &&[u8]| match deadline(word, now) {
-        Some(at) => at > now + MIN_DEADLINE,
-        None => {
-            word.len() < 10
-                && !is_time(word)
-                && number(word).is_some_and(|ttl| ttl > 0 && !HASHED.contains(&ttl))
-        }
-    };
-    arguments.filter(is_ttl).max_by_key(|word| number(word))
+) -> Option<(&'a [u8], Lifetime)> {
+    let lifetimes = arguments.filter_map(|word| Some((word, Lifetime::of(word, now)?)));
+    let ttls = lifetimes.filter(|(word, lifetime)| match lifetime {
+        Lifetime::Until(deadline) => deadline.left_at(now) > MIN_DEADLINE,
+        Lifetime::For(ttl) => word.len() < 10 && *ttl > 0 && !HASHED.contains(ttl),
+    });
+    ttls.max_by_key(|(word, _)| number(word))
 }
 
 impl<'a> ScriptRun<'a, '_> {
@@ -209,24 +206,18 @@ impl<'a> ScriptRun<'a, '_> {
         if let Some((ttl, unit)) = text.and_then(|text| text.fixed_ttl.zip(text.unit)) {
             return Some(ttl.clamp(0, crate::NEVER / unit) * unit);
         }
-        let Some(word) = ttl_argument(self.arguments(), now) else {
+        let Some((_, lifetime)) = ttl_argument(self.arguments(), now) else {
             // A saved log hides the numbers that a holder passes, so we assume the TTL that its lease has.
             let is_hashed = |word| number(word).is_some_and(|number| HASHED.contains(&number));
             return known.map(|known| known.ttl).filter(|_| self.arguments().any(is_hashed));
         };
-        if let Some(at) = deadline(word, now) {
-            return Some(at - now);
-        }
-        let ttl = number(word)?;
-        let is_seconds =
-            ttl < MIN_MILLISECONDS || known.is_some_and(|known| known.ttl == ttl * SECOND);
-        let unit = text.and_then(|text| text.unit).unwrap_or(if is_seconds {
-            SECOND
-        } else {
-            MILLISECOND
-        });
-        // Without the text, 1 may be a flag.
-        (text.is_some() || ttl > 1).then_some(ttl * unit)
+        let unit_of = |ttl| {
+            let is_seconds =
+                ttl < MIN_MILLISECONDS || known.is_some_and(|known| known.ttl == ttl * SECOND);
+            text.and_then(|text| text.unit).unwrap_or(if is_seconds { SECOND } else { MILLISECOND })
+        };
+        let may_be_flag = text.is_none() && matches!(lifetime, Lifetime::For(1));
+        (!may_be_flag).then(|| lifetime.ttl(now, unit_of))
     }
 
     /// Whether a time among a script's arguments may be the TTL of a renewal of the `known` lease. A time below a third

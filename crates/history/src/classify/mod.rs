@@ -19,6 +19,7 @@ mod read_only;
 mod returns;
 pub(crate) mod roles;
 pub(crate) mod script;
+pub(crate) mod sorted_set;
 mod store;
 pub(crate) mod text;
 

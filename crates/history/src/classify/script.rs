@@ -8,8 +8,7 @@ use crate::request::number;
 /// A token that is part of an argument is searched for only in this many bytes at the argument's start.
 const MAX_SEARCH: usize = 1 << 16;
 
-/// A semaphore removes members whose score is below some time. If that time is more recent than this, the scores are
-/// deadlines, and tell no TTL. Otherwise they are times of acquisition, and the age is the TTL.
+/// A semaphore that seems to keep its members for a shorter time has deadlines as scores, which the script has not shown.
 const MIN_TRIM: i64 = 100_000;
 
 /// One run of a script, as one of its keys sees it.

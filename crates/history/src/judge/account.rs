@@ -3,7 +3,7 @@
 //! release sent again. Any other command is unexplained.
 
 use super::Judge;
-use crate::cause::Cause;
+use crate::cause::{Cause, Clue};
 use crate::classify::roles::Role;
 use crate::report::{BlindSpot, LeaseEnd, Mark, Meaning, Reason};
 use crate::shadow::state::{CLEAN_UP_WITHIN, Certainty, HolderCommand, Key, MIN_STUCK, NodeLease};
@@ -87,7 +87,11 @@ impl Judge<'_> {
         };
         let second_release =
             problems.second_release.as_ref().map(|second| second.command).filter(is_unexcused);
-        let near_miss = problems.near_miss.as_ref().map(|(command, _)| *command);
+        let near_miss = problems
+            .near_miss
+            .as_ref()
+            .filter(|(_, clue)| *clue != Clue::ScoreUnchanged)
+            .map(|(command, _)| *command);
         let of_holder = failure.map(|failure| failure.command).or(second_release);
         of_holder.filter(|_| self.is_held).or(near_miss).map(|command| command.mark)
     }

@@ -4,9 +4,9 @@ use super::Judge;
 use crate::NEVER;
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::Role;
-use crate::names::deadline;
 use crate::report::{Incident, LeaseEnd, Mark, Meaning};
 use crate::shadow::state::{CLEAN_UP_WITHIN, Certainty, Growth, MIN_STUCK, NodeLease};
+use crate::stated_time::Timestamp;
 
 /// This many denials show that someone waits.
 pub(super) const MIN_DENIALS: u32 = 3;
@@ -106,7 +106,7 @@ impl Judge<'_> {
         if self.lease.is_released() || copy.may_be_waiter() {
             return None;
         }
-        let age = blocked.last_wait().at - copy.last_write.at;
+        let age = blocked.waited_until(copy.gone_at) - copy.last_write.at;
         let is_stuck = if let Some(limit) = self.intended_lifetime(copy) {
             // A `SETNX` that was denied is not followed by its `EXPIRE` either, so the grant must be more than a guess.
             let was_granted = copy.certainty > Certainty::Guessed || copy.last_write != copy.first;
@@ -122,8 +122,8 @@ impl Judge<'_> {
     /// over after that, and we allow twice the time. Otherwise we go by the longest TTL that the key's holders have
     /// set, unless the holder's own `SET` has removed the TTL that it had.
     fn intended_lifetime(&self, copy: &NodeLease) -> Option<i64> {
-        let until_deadline = deadline(self.lease.token.reveal(), copy.first.at)
-            .map(|at| at - copy.first.at)
+        let until_deadline = Timestamp::of(self.lease.token.reveal(), copy.first.at)
+            .map(|deadline| deadline.left_at(copy.first.at))
             .filter(|left| *left > CLEAN_UP_WITHIN);
         let usual_ttl = self.key.finite_ttl.filter(|_| copy.problems().own_write.is_none());
         until_deadline.map(|left| 2 * left).or(usual_ttl)

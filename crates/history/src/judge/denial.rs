@@ -4,9 +4,9 @@ use super::Judge;
 use super::blocked::MIN_DENIALS;
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::Role;
-use crate::names::deadline;
 use crate::report::{Incident, Mark, Meaning};
 use crate::shadow::state::{CLEAN_UP_WITHIN, Denials, HolderCommand, NodeLease};
+use crate::stated_time::Timestamp;
 use crate::verb::Verb;
 
 /// Attempts that are on average this far apart, or further, belong to separate calls, and not to one retry loop.
@@ -103,7 +103,7 @@ impl Judge<'_> {
         let copy = self.lease.copies.iter().find(|copy| copy.has_attempt)?;
         let token = self.lease.token.reveal();
         // Different clients that store the time may have the same value by chance.
-        let is_time = deadline(token, copy.first.at).is_some();
+        let is_time = Timestamp::of(token, copy.first.at).is_some();
         let is_last = || self.leases.latest(self.lease.key, token) == Some(self.id);
         if is_time || earlier + 1 < MIN_DENIALS || !is_last() {
             return None;

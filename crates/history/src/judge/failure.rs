@@ -4,6 +4,7 @@ use super::Judge;
 use super::ending::{Ending, Expiry};
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::Role;
+use crate::lateness::{Comeback, Lateness};
 use crate::report::{Incident, Mark, Meaning, SecondHolder};
 use crate::shadow::node::Loss;
 use crate::shadow::silence::Neighbour;
@@ -68,15 +69,39 @@ impl Judge<'_> {
             slow_commands.map(|slow| Clue::SlowCommand(slow.iter().map(Neighbour::name).collect()));
         let later = self.overwriter(copy).or_else(|| self.holder_during_refusals(copy).cloned());
         let incident = Incident {
-            is_seen: self.is_failure_proved(copy, failure)
-                && self.is_cause_proved(copy, failure, cause),
-            silence: (has_expired && renewal_clue.is_none()).then_some(at - last_write.at),
+            is_seen: self.is_failure_proved(failure) && self.is_cause_proved(copy, failure, cause),
+            lateness: (has_expired && renewal_clue.is_none()).then(|| self.lateness(copy, failure)),
             clue: renewal_clue.or(slow_clue).or_else(|| self.other_clue(removal, second.is_some())),
             culprit: removal.and_then(|removal| removal.culprit.clone()),
             second_holder: second.map(|second| second.token.clone()),
             ..self.incident(cause, copy, &lines)
         };
         Some(incident.with_second_holder(later.as_ref().filter(|_| second.is_none())))
+    }
+
+    /// How the holder of an expired lease came to be late. The tally adds what is usual for its lock.
+    fn lateness(&self, copy: &NodeLease, failure: &Failure) -> Lateness {
+        let own_interval = copy.renewals.mean();
+        let first_denial = copy.blocked.as_ref().and_then(|blocked| blocked.first);
+        // A renewal that was already scheduled at the denial may still come in time.
+        let follows_denial =
+            first_denial.zip(own_interval).is_some_and(|((at, client), interval)| {
+                (0..2 * interval).contains(&(at - copy.last_punctual_wait))
+                    && client.shares_host(copy.first_client)
+            });
+        Lateness {
+            ttl: failure.expires - failure.last_write.at,
+            silence: failure.command.mark.at - failure.last_write.at,
+            comeback: match self.role(&failure.command) {
+                Role::Renew => Comeback::Renewal,
+                Role::Release if !copy.problems().has_asked => Comeback::Release,
+                Role::Release | Role::Acquire | Role::Query => Comeback::Other,
+            },
+            own_interval,
+            usual_interval: None,
+            was_active: failure.was_active,
+            follows_denial,
+        }
     }
 
     /// The client whose `SET` without `NX` has replaced this copy's token, if its value was presented as a token too.
@@ -178,12 +203,10 @@ impl Judge<'_> {
 
     /// Whether the log proves that the client had the lock, and that its renewal or release then failed. The times must
     /// also tell clearly whether the key went before or after the end of its TTL.
-    fn is_failure_proved(&self, copy: &NodeLease, failure: &Failure) -> bool {
+    fn is_failure_proved(&self, failure: &Failure) -> bool {
         let (role, is_known_role) = self.role_and_is_known(&failure.command);
         let has_failed = failure.command.is_proved && is_known_role && role != Role::Query;
-        let had_lock = failure.certainty == Certainty::Proved
-            && failure.gap.is_none()
-            && !self.may_lack_majority(copy);
+        let had_lock = failure.certainty == Certainty::Proved && failure.gap.is_none();
         let are_times_clear = failure.last_write.at < failure.command.mark.at
             && (failure.gone_at() - failure.expires).abs() > TOLERANCE;
         had_lock && has_failed && are_times_clear
@@ -216,13 +239,5 @@ impl Judge<'_> {
         let is_proved = |copy: &&NodeLease| copy.certainty == Certainty::Proved && copy.has_attempt;
         let next = self.lease.successor.as_deref().and_then(|(id, _)| self.leases.all.get(*id));
         next.is_some_and(|next| next.stored_copies().filter(is_proved).count() >= self.quorum)
-    }
-
-    /// Whether this may be a Redlock whose other nodes were down, so that the attempt never had the lock. Only one of
-    /// several logs shows any lock, and the client has not renewed, as only a holder would.
-    fn may_lack_majority(&self, copy: &NodeLease) -> bool {
-        self.nodes.len() > 1
-            && copy.renewals_sent == 0
-            && self.nodes.iter().filter(|node| node.has_keys).count() == 1
     }
 }

@@ -15,6 +15,7 @@
 //! [`Judge::at_majority`] or [`Judge::at_enough_nodes`] then combines the nodes.
 
 mod account;
+mod assumption;
 mod blocked;
 mod commands;
 mod denial;
@@ -39,6 +40,8 @@ pub(crate) struct Judge<'a> {
     leases: &'a Leases,
     nodes: &'a [Node],
     roles: &'a Roles,
+    /// The number of Redlock's nodes, or 1.
+    voters: usize,
     pub(crate) quorum: usize,
     /// Whether the lease has had the lock. Otherwise it is an attempt that was denied, or whose grant is not in the
     /// log.
@@ -66,7 +69,7 @@ impl<'a> Judge<'a> {
         };
         let is_held =
             lease.had_majority && lease.stored_copies().filter(was_granted).count() >= quorum;
-        Judge { id, lease, key, leases, nodes, roles, quorum, is_held }
+        Judge { id, lease, key, leases, nodes, roles, voters, quorum, is_held }
     }
 
     /// All that went wrong with the lease. A check is skipped only if what it finds would be a mere consequence of an
@@ -96,6 +99,10 @@ impl<'a> Judge<'a> {
         }
         if !self.lease.is_lost && incidents.iter().all(|it| it.second_holder.is_none()) {
             incidents.extend(self.two_primaries());
+        }
+        for incident in &mut incidents {
+            incident.assumption = self.assumption(incident);
+            incident.is_seen &= incident.assumption.is_none();
         }
         if !is_lock {
             return incidents;
@@ -189,7 +196,8 @@ impl<'a> Judge<'a> {
             nodes: vec![copy.first.node.into()],
             evidence,
             ttl: Some(copy.ttl).filter(|ttl| (1..NEVER).contains(ttl)),
-            silence: None,
+            lateness: None,
+            assumption: None,
             culprit: None,
             second_holder: None,
             clue: None,

@@ -137,8 +137,14 @@ impl KeyView<'_> {
     /// Reports a command whose effect we do not model, such as `RENAME`, as unexplained. It may have done anything to
     /// the key, so it counts like a gap in the log: what we knew about the key is no longer proved.
     pub(super) fn note_unknown_effect(&mut self, name: &[u8]) {
-        let name = text(&name[..name.len().min(32)]).to_uppercase();
-        let command = if name.is_empty() { self.mark.command() } else { name };
+        let verb = Verb::of(name);
+        let command = if name.is_empty() {
+            self.mark.command()
+        } else if matches!(verb, Verb::Other | Verb::Restore) || verb.is_script() {
+            text(&name[..name.len().min(32)]).to_uppercase()
+        } else {
+            format!("{} with an option or value that is not followed", verb.name())
+        };
         self.key.cannot_explain(Reason::UnknownEffect, command, self.mark);
         self.gap(Gap { mark: self.mark, may_be_restart: false });
     }

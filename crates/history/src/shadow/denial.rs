@@ -94,6 +94,8 @@ impl KeyView<'_> {
 
         let copy = self.copy(holder);
         let blocked = copy.blocked.get_or_insert_default();
+        blocked.note_pause(mark.at);
+        blocked.first.get_or_insert((mark.at, source.client));
         blocked.count += 1;
         blocked.last = mark;
         blocked.last_client = source.client;

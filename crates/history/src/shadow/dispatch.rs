@@ -4,6 +4,7 @@ use super::History;
 use super::fields::WHOLE_KEY;
 use super::node::{Gap, Loss, NodeEvent};
 use super::outcome::{has_effect, has_found_key};
+use super::scores::commands_on_scores;
 use super::slot::Source;
 use super::state::CLEAN_UP_WITHIN;
 use crate::cause::Cause;
@@ -49,6 +50,8 @@ impl History {
             concerns_lock |=
                 self.on_key(name, request, mark, source, |_, _| Some(Operation::Check));
         }
+        let has_scores = commands_on_scores(request).next().is_some();
+        concerns_lock |= has_scores && self.change_scores(request, mark);
         concerns_lock |= if command.verb.is_script() {
             self.on_script(request, command, mark, source)
         } else if matches!(command.verb, Verb::Get | Verb::Watch) {
@@ -56,6 +59,9 @@ impl History {
         } else {
             self.on_plain_command(request, command, mark, source)
         };
+        if has_scores {
+            self.score_new_holders(request, mark);
+        }
         // Waiters may poll the key instead of making attempts.
         if matches!(command.verb, Verb::Exists | Verb::Get | Verb::Ttl | Verb::PTtl)
             && reply.is_none_or(|reply| has_found_key(command, reply))

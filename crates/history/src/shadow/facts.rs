@@ -5,8 +5,9 @@ use super::slot::KeyView;
 use super::state::{Certainty, NodeLease};
 use crate::classify::script::find;
 use crate::classify::{KeyFacts, MIN_UNIQUE_TOKEN, TokenFacts};
-use crate::names::{deadline, looks_random};
+use crate::names::looks_random;
 use crate::request::number;
+use crate::stated_time::Timestamp;
 
 impl KeyFacts for Option<KeyView<'_>> {
     /// What is known about this token's lease at this node, or `None` if the key has had no lease with the token.
@@ -69,7 +70,7 @@ impl KeyFacts for Option<KeyView<'_>> {
             let is_like_token = || {
                 let is_word_in_named_lock = view.key.signs.is_chosen && number(value).is_none();
                 looks_random(value)
-                    || deadline(value, view.mark.at).is_some()
+                    || Timestamp::of(value, view.mark.at).is_some()
                     || is_word_in_named_lock
             };
             let may_have_been_free = || view.holders().all(|copy| is_recent(copy.first.at));
@@ -82,7 +83,7 @@ impl KeyFacts for Option<KeyView<'_>> {
     /// Whether both this value and the key's last token are timestamps, as in a lock that stores its own deadline.
     fn is_deadline(&self, value: &[u8]) -> bool {
         let is_time =
-            |value| self.as_ref().is_some_and(|view| deadline(value, view.mark.at).is_some());
+            |value| self.as_ref().is_some_and(|view| Timestamp::of(value, view.mark.at).is_some());
         is_time(value) && self.last_token().is_some_and(is_time)
     }
 

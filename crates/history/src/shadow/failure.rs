@@ -10,6 +10,13 @@ impl KeyView<'_> {
     pub(super) fn fail(&mut self, id: LeaseId, command: HolderCommand) {
         let copy = self.copy(id);
         if command.role != Role::Query {
+            // A holder that keeps an eye on its key learns of the expiry soon. A later query only precedes its release.
+            let earlier = copy.problems().failure.as_ref().map(|failure| failure.command);
+            if earlier.is_some_and(|it| {
+                it.role == Role::Query && it.mark.at - copy.expires < copy.ttl / 2
+            }) {
+                copy.problems_mut().has_asked = true;
+            }
             copy.forget_failed_query();
         }
         self.note_replaced_store(id, command);
@@ -68,6 +75,11 @@ impl KeyView<'_> {
         let silences = expired.and_then(|copy| {
             self.node.silences.during(copy.last_write.at..copy.expires, copy.clients())
         });
+        let was_active =
+            expired.filter(|copy| !self.node.has_gap_after(copy.last_write)).and_then(|copy| {
+                let overdue = copy.last_write.at + copy.renewals.max.max(copy.ttl / 2);
+                self.node.pauses.was_active(copy.writer, overdue..copy.expires, self.mark.at)
+            });
         let copy = self.copy(id);
         // The client acts as a holder, so its attempt was granted.
         copy.is_retracted = false;
@@ -80,6 +92,7 @@ impl KeyView<'_> {
             certainty: copy.certainty,
             was_last,
             silences,
+            was_active,
             is_repaired: false,
         };
         // An earlier failure stays if it has cost the majority.

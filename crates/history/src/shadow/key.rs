@@ -74,6 +74,8 @@ pub(crate) struct ClientHabits {
     pub(crate) skips_token: bool,
     /// Whether the script that acquires the key also renews it, by storing it.
     pub(crate) renews_by_storing: bool,
+    /// Whether any client has sent a renewal.
+    pub(crate) renews: bool,
     /// Whether clients try a renewal before they try to acquire.
     pub(crate) renews_first: bool,
 }

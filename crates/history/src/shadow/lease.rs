@@ -7,7 +7,7 @@ use super::refusals::Refusals;
 use super::replaced::Replaced;
 use super::second_release::SecondRelease;
 use super::silence::SilencePattern;
-use super::state::{Certainty, KeyId, LeaseId, ROUND};
+use super::state::{CLEAN_UP_WITHIN, Certainty, KeyId, LeaseId, ROUND};
 use super::vacancy::Vacancy;
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::{Role, ScriptId};
@@ -109,6 +109,8 @@ pub(crate) struct NodeLease {
     pub(crate) first_client: Client,
     /// The connection of the latest renewal or release with the token, or else that of the attempt.
     pub(crate) last_client: Client,
+    /// The connection of `last_write`.
+    pub(crate) writer: Client,
     pub(crate) was_stored: bool,
     /// Whether it has turned out that the attempt was probably denied.
     pub(crate) is_retracted: bool,
@@ -148,6 +150,8 @@ pub(crate) struct NodeLease {
     pub(crate) renewals: Spread,
     /// The time of the last of `renewals`.
     pub(crate) last_renewal: Option<i64>,
+    /// When the last wait for a renewal began that took less than twice the mean of those before it.
+    pub(crate) last_punctual_wait: i64,
     pub(crate) renewals_sent: u32,
     pub(crate) unknown_outcomes: u32,
     pub(crate) closest_to_expiry: Option<i64>,
@@ -188,9 +192,30 @@ pub(crate) struct Blocked {
     /// How often a waiter has read the key instead of making an attempt.
     pub(crate) polls: u32,
     pub(crate) last_poll: Mark,
+    /// When the first attempt came, and on which connection.
+    pub(crate) first: Option<(i64, Client)>,
+    /// The times of the waits before and after the latest pause in them.
+    last_pause: (i64, i64),
 }
 
 impl Blocked {
+    /// Call this before a wait at this time is counted.
+    pub(crate) fn note_pause(&mut self, at: i64) {
+        if at - self.last_wait().at > CLEAN_UP_WITHIN {
+            self.last_pause = (self.last_wait().at, at);
+        }
+    }
+
+    /// Until when the key has kept a client waiting. One that removes the key as soon as it meets it has not waited.
+    pub(crate) fn waited_until(&self, gone_at: Option<i64>) -> i64 {
+        let (before, after) = self.last_pause;
+        if gone_at.is_some_and(|at| at - after < CLEAN_UP_WITHIN) {
+            before
+        } else {
+            self.last_wait().at
+        }
+    }
+
     /// How often a client has found the lock taken, by an attempt or by a poll.
     pub(crate) fn waits(&self) -> u32 {
         self.count.saturating_add(self.polls)
@@ -243,6 +268,10 @@ pub(crate) struct Problems {
     pub(crate) renewed_another: Option<Mark>,
     /// Whether this lease's release has deleted the key of the next holder.
     pub(crate) has_deleted_another: bool,
+    /// A plain `DEL` that we have charged to another client than the holder, and that holder. This lease is one of the two.
+    pub(crate) guessed_deletion: Option<(Mark, LeaseId)>,
+    /// Whether the holder has asked for its key soon after the expiry. What it did next may be its reaction.
+    pub(crate) has_asked: bool,
     /// Whether `failure` is a `GET` that neither its connection nor its machine ties to the holder.
     pub(crate) is_read_on_other_connection: bool,
     /// The last release that has only counted down.
@@ -295,6 +324,8 @@ pub(crate) struct Failure {
     pub(crate) was_last: bool,
     /// The silences of the server while the lease ran out, if the same slow command may have caused them all.
     pub(crate) silences: Option<Box<SilencePattern>>,
+    /// Whether the holder's connection has sent other commands while its renewal was overdue.
+    pub(crate) was_active: Option<bool>,
     /// Whether the token has been stored again since.
     pub(crate) is_repaired: bool,
 }
@@ -330,6 +361,8 @@ static NO_PROBLEMS: Problems = Problems {
     denied_by: None,
     renewed_another: None,
     has_deleted_another: false,
+    guessed_deletion: None,
+    has_asked: false,
     is_read_on_other_connection: false,
     counted_down: None,
     second_release: None,

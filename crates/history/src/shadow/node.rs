@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use super::connections::Connections;
+use super::pauses::Pauses;
 use super::silence::{MIN_STALL, Silences};
 use crate::cause::{Cause, Clue};
 use crate::client::Client;
@@ -97,6 +98,9 @@ pub(crate) struct Node {
     pub(crate) has_keys: bool,
     /// Whether the log has the notes of a live capture, which measures stalls so that we need not infer them.
     has_notes: bool,
+    /// See [`Note::Alone`].
+    pub(crate) decides_alone: bool,
+    pub(crate) pauses: Pauses,
     pub(crate) silences: Silences,
     pub(crate) connections: Connections,
     stalls: VecDeque<(i64, i64)>,
@@ -116,6 +120,7 @@ impl Node {
     pub(crate) fn request(&mut self, mark: Mark, client: Client, name: &[u8]) {
         self.silences.note_command(mark, client, name);
         self.connections.note_command(client);
+        self.pauses.note_command(client, mark.at);
         if self.stats.requests == 0 && !self.has_notes {
             self.stats.first = mark.at;
         }
@@ -178,6 +183,7 @@ impl Node {
                 let offset = self.stats.clock_offset;
                 remember(&mut self.stalls, (from - offset, until - offset));
             }
+            Note::Alone => self.decides_alone = true,
             Note::Found { .. } => {}
         }
     }

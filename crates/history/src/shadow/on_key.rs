@@ -11,7 +11,7 @@ use crate::classify::roles::{PLAIN, Roles};
 use crate::classify::{Operation, Outcome};
 use crate::names::says_lock;
 use crate::report::{Mark, Meaning, Reason};
-use crate::request::{Request, number};
+use crate::request::Request;
 use crate::verb::Verb;
 use crate::{NEVER, fingerprint};
 
@@ -214,6 +214,6 @@ fn may_have_found_holder(operation: Operation<'_>, source: Source<'_>) -> bool {
 /// the long side, so that a key is not called stuck too early.
 fn stated_ttl(request: &Request) -> Option<i64> {
     let command = request.commands().next()?;
-    let ttl = number(ttl_argument(command.words_from(3 + command.count(2)), request.at)?)?;
-    ttl.checked_mul(if ttl < 1_000 { 1_000_000 } else { 1_000 }).filter(|ttl| *ttl < NEVER)
+    let (_, lifetime) = ttl_argument(command.words_from(3 + command.count(2)), request.at)?;
+    Some(lifetime.ttl(request.at, |ttl| if ttl < 1_000 { 1_000_000 } else { 1_000 }))
 }

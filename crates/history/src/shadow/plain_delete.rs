@@ -31,6 +31,12 @@ impl KeyView<'_> {
         self.note_tokenless();
         if let Some(sender) = self.other_sender(source) {
             self.note_sign(Sign::DeletedByRival);
+            let former =
+                if let Sender::FormerHolder(former) = sender { Some(former) } else { None };
+            for id in former.into_iter().chain([holder]) {
+                let guess = (self.mark, holder);
+                self.copy(id).problems_mut().guessed_deletion.get_or_insert(guess);
+            }
             self.apply_from_non_holder(sender, Role::Release, None, source);
         } else {
             self.delete_as_release(holder, source);

@@ -53,7 +53,9 @@ impl KeyView<'_> {
         }
         for id in holders {
             self.key.note_ttl(Some(ttl));
+            self.node.pauses.watch(source.client, mark.at);
             let copy = self.copy(id);
+            copy.writer = source.client;
             copy.note_renewal(mark.at);
             copy.set_ttl(mark, ttl);
         }
@@ -158,6 +160,7 @@ impl KeyView<'_> {
     fn note_tokenless_renewal(&mut self) {
         if !self.key.signs.is_data {
             self.note_tokenless();
+            self.key.habits.renews = true;
             self.note_sign(Sign::RenewedWithoutToken);
         }
     }

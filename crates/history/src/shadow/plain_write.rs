@@ -11,9 +11,10 @@ use crate::cause::{Cause, Clue};
 use crate::classify::access::{Access, Condition};
 use crate::classify::{Claim, Form, MAX_TOKEN, Operation, Outcome};
 use crate::client::Client;
-use crate::names::{deadline, looks_random, says_lock};
+use crate::names::{looks_random, says_lock};
 use crate::report::{Mark, Meaning, Reason};
 use crate::request::number;
+use crate::stated_time::Timestamp;
 use crate::verb::Verb;
 
 /// The winner of a key writes it again within this time.
@@ -41,8 +42,8 @@ impl KeyView<'_> {
         if !is_second_step || self.was_denied_by(copy, value) {
             return None;
         }
-        let is_takeover =
-            self.mark.verbs[0] == Some(Verb::GetSet) && deadline(value, self.mark.at).is_some();
+        let is_takeover = self.mark.verbs[0] == Some(Verb::GetSet)
+            && Timestamp::of(value, self.mark.at).is_some();
         let is_count = number(value)
             .zip(number(lease.token.reveal()))
             .is_some_and(|(new, old)| new.abs_diff(old) == 1);
@@ -205,8 +206,8 @@ impl KeyView<'_> {
         if first.verbs[0] == Some(Verb::GetSet) && now - first.at < CLEAN_UP_WITHIN {
             return;
         }
-        let until = deadline(self.leases.all[holder].token.reveal(), now);
-        let loss = if until.is_some_and(|until| until > now + ROUND) {
+        let until = Timestamp::of(self.leases.all[holder].token.reveal(), now);
+        let loss = if until.is_some_and(|until| until.left_at(now) > ROUND) {
             Loss { clue: Some(Clue::StoredDeadline), ..self.loss(Cause::Overwritten, source) }
         } else {
             Loss::new(Cause::TakenAfterExpiry, self.mark)

@@ -76,6 +76,7 @@ impl KeyView<'_> {
         let is_holders_own_read = has_ttl && copy.has_used(source.client);
         if !is_holders_own_read {
             let blocked = copy.blocked.get_or_insert_default();
+            blocked.note_pause(mark.at);
             blocked.polls = blocked.polls.saturating_add(1);
             blocked.last_poll = mark;
         }

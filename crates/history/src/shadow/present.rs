@@ -23,6 +23,7 @@ impl KeyView<'_> {
         if let Some(id) = self.renewed_just_before_release(claim, source) {
             return id;
         }
+        self.key.habits.renews = true;
         let (id, command) = self.present_token(claim, Role::Renew, source);
         let has_gap =
             self.copy(id).release.is_some_and(|release| self.node.has_gap_after(release.mark));
@@ -305,6 +306,9 @@ impl NodeLease {
     /// Neither is known after a gap in the log, or for a key without a TTL.
     pub(super) fn note_renewal(&mut self, now: i64) {
         if self.was_stored && self.expires < NEVER && self.problems().gap.is_none() {
+            if self.renewals.mean().is_none_or(|mean| now - self.last_write.at < 2 * mean) {
+                self.last_punctual_wait = self.last_write.at;
+            }
             self.renewals.add(now - self.last_write.at);
             self.last_renewal = Some(now);
             let left = (self.expires - now).max(0);

@@ -5,13 +5,14 @@ use smallvec::SmallVec;
 use super::History;
 use super::fields::{FieldId, WHOLE_KEY};
 use super::slot::Source;
-use crate::classify::KeyFacts;
 use crate::classify::access::{Access, accesses};
 use crate::classify::script::ScriptRun;
-use crate::names::deadline;
+use crate::classify::sorted_set::{Addition, Trim};
+use crate::classify::{KeyFacts, Operation};
 use crate::reply::Reply;
 use crate::report::Mark;
 use crate::request::{Command, Request};
+use crate::stated_time::Timestamp;
 use crate::verb::Verb;
 
 /// Later arguments of a script are not searched for tokens.
@@ -96,10 +97,6 @@ impl History {
         mark: Mark,
         source: Source<'_>,
     ) -> bool {
-        let trim = request.commands().find(|call| call.verb == Verb::ZRemRangeByScore);
-        let trimmed_after = trim
-            .and_then(|trim| deadline(trim.word(3), request.at))
-            .map(|cutoff| request.at - cutoff);
         let is_write =
             |access: Access<'_>| !access.is_read() && !matches!(access, Access::Unknown(_));
         let has_written = touches.iter().any(|touch| is_write(touch.access));
@@ -119,13 +116,26 @@ impl History {
                 accesses: &accesses,
                 may_be_cut,
                 has_written,
-                trimmed_after,
+                trimmed_after: lifetime_of_member(request, group[0].key),
                 ..*run
             };
             let name = (group[0].database, group[0].key);
             let source = Source { field: group[0].field, ..source };
-            concerns_lock |=
-                self.on_key(name, request, mark, source, |view, roles| run.operation(view, roles));
+            let mut operation = None;
+            concerns_lock |= self.on_key(name, request, mark, source, |view, roles| {
+                operation = run.operation(view, roles);
+                operation
+            });
+            // The calls that make a grant or a release must not hide one beside them that we do not follow.
+            for access in
+                accesses.iter().filter(|_| !matches!(operation, Some(Operation::Unknown(_))))
+            {
+                if let Access::Unknown(command) = access
+                    && let (Some(mut view), _) = self.view(name, source.field, mark, false)
+                {
+                    view.note_unknown_effect(command);
+                }
+            }
         }
         concerns_lock
     }
@@ -158,6 +168,16 @@ impl History {
         }
         concerns_lock
     }
+}
+
+/// How long the member that a script adds to this key will outlast the script's own trim. Without a score that is a
+/// time, the member counts as added now.
+fn lifetime_of_member(request: &Request, key: &[u8]) -> Option<i64> {
+    let call = |verb| request.commands().find(|call| call.verb == verb && call.word(1) == key);
+    let Trim { cutoff, .. } = Trim::of(call(Verb::ZRemRangeByScore)?, request.at)?;
+    let score = call(Verb::ZAdd)
+        .and_then(|call| Timestamp::of(Addition(call).pairs().last()?.0, request.at));
+    Some(score.map_or(-cutoff.left_at(request.at), |score| score.since(cutoff)))
 }
 
 /// The keys of `EVAL script numkeys key… argument…`.

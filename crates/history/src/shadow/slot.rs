@@ -229,11 +229,13 @@ impl KeyView<'_> {
             self.clear_occupant();
         }
         let leeway = self.leeway;
-        let copy = self.copy(id);
+        let copy = self.leases.all[id].at_mut(mark);
         let is_new = !copy.is_stored();
         match claim.ttl {
             Some(ttl) => {
                 copy.set_ttl(mark, ttl);
+                copy.writer = copy.last_client;
+                self.node.pauses.watch(copy.writer, mark.at);
                 // A proxy sees only the reply, so the TTL may have begun this much earlier.
                 copy.expires -= if ttl < NEVER { leeway } else { 0 };
             }

@@ -10,6 +10,7 @@ pub(crate) use super::lease::{
 pub(crate) use super::leases::Leases;
 use super::poll::Polling;
 use super::replaced::PlainStore;
+use super::scores::Score;
 pub(crate) use super::second_release::SecondRelease;
 use crate::client::Client;
 use crate::report::{Mark, Meaning};
@@ -64,6 +65,8 @@ pub(crate) struct Slot {
     /// How many of the node's events have been applied to the key.
     pub(crate) known_events: usize,
     pub(crate) waiters: Vec<Waiter>,
+    /// If the key is a sorted set: the scores of its holders.
+    pub(crate) scores: Vec<Score>,
     /// The latest values that were stored without `NX`, oldest first.
     pub(crate) plain_stores: Vec<PlainStore>,
 }

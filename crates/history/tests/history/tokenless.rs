@@ -168,14 +168,13 @@ fn a_holder_that_only_asks_has_come_back() {
 }
 
 #[test]
-fn a_longer_ttl_is_advised_only_if_the_holder_was_late() {
+fn a_longer_ttl_is_not_advised_if_the_holder_renewed_in_time() {
     let advises_ttl = |steps: &str| {
         let report = report(&format!("{HEALTHY}; 100 a lock; {steps}"));
         let finding = &report.findings[0];
         (finding.cause, advice(finding.cause, &[finding]).to_lowercase().contains("ttl of"))
     };
     let renewal = |ttl| format!("EVALSHA r 1 k $ {ttl} | GET k | PEXPIRE k {ttl}");
-    assert_eq!(advises_ttl("1200 a renew!"), (ExpiredNobodyHolds, true));
     assert_eq!(advises_ttl("110 x PING; 1500 x PING; 1501 a renew!"), (ServerStalled, false));
     for steps in [
         format!("400 a {}; 700 a renew!", renewal(200)),

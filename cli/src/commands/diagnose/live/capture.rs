@@ -44,7 +44,8 @@ pub(super) fn run(args: &LiveArgs, options: Options) -> Result<Captured, Failure
         history.set_clock_offset(node, server.sample.clock_offset(&servers[0].sample));
     }
     let saver = args.save.as_deref().map(|folder| Saver::create(folder, &names, args.save_values));
-    let mut recorder = Recorder::new(history, servers.len(), saver.transpose()?);
+    let is_one_deployment = cluster.is_some() || (servers.len(), sentinels.len()) == (1, 1);
+    let mut recorder = Recorder::new(history, servers.len(), is_one_deployment, saver.transpose()?);
     let control = Control::start(duration)
         .map_err(|error| Failure::Server(format!("cannot handle signals: {error}")))?;
     let (control, roster) = (Arc::new(control), Arc::new(Roster::new(&servers, guard)));

@@ -28,6 +28,8 @@ struct Output {
 #[derive(Default)]
 struct Log {
     parser: Parser,
+    /// Whether the server is known not to vote with others.
+    decides_alone: bool,
     /// The time of the last line on this connection.
     last: Option<i64>,
     /// Times without any line. Our polls may just have been late.
@@ -39,10 +41,15 @@ struct Log {
 }
 
 impl Recorder {
-    pub(super) fn new(history: History, nodes: usize, saver: Option<Saver>) -> Recorder {
+    pub(super) fn new(
+        history: History,
+        nodes: usize,
+        decides_alone: bool,
+        saver: Option<Saver>,
+    ) -> Recorder {
         Recorder {
             output: Output { history, saver },
-            logs: (0..nodes).map(|_| Log::default()).collect(),
+            logs: (0..nodes).map(|_| Log { decides_alone, ..Log::default() }).collect(),
         }
     }
 
@@ -106,7 +113,12 @@ impl Recorder {
 impl Log {
     fn advance(&mut self, at: i64, sink: &mut impl FnMut(Item<'_>)) {
         match self.last.replace(at) {
-            None => sink(Item::Request(&Note::Watching.request(at))),
+            None => {
+                sink(Item::Request(&Note::Watching.request(at)));
+                if self.decides_alone {
+                    sink(Item::Request(&Note::Alone.request(at)));
+                }
+            }
             Some(last) if at - last >= MIN_STALL => {
                 self.silences.push_front(last..at);
                 self.find_stalls(sink);

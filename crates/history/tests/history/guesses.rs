@@ -1,0 +1,104 @@
+//! A guess convicts nobody, and what is not understood is not healthy.
+
+use leasehold_history::{Assumption, Cause, Options, Report, Severity};
+
+use crate::{HEALTHY, at, found, log, named, read, report};
+
+#[track_caller]
+fn assert_only_possible(report: &Report, assumption: Assumption) {
+    assert!(
+        report.findings.iter().all(|it| it.assumption() == Some(assumption)),
+        "{:?}",
+        report.findings
+    );
+    let (severity, headline) = report.verdict(&[]);
+    assert!(
+        severity == Some(Severity::Warning) && headline.contains("possible lock failure"),
+        "{headline}"
+    );
+}
+
+#[test]
+fn a_plain_deletion_is_an_error_only_once_its_victim_comes_back() {
+    let start = "0 a:1 lock; 10 a:1 DEL k";
+    for steps in [
+        "100 b:1 lock; 1200 a:1 lock; 1500 b:1 DEL k",
+        "1200 a:1 lock; 1499 b:1 lock; 1500 b:2 DEL k",
+    ] {
+        assert_only_possible(&named(&format!("{start}; {steps}")), Assumption::SenderOfDeletion);
+        let confirmed = named(&format!("{start}; {steps}; 1800 a:1 DEL k"));
+        assert_eq!(confirmed.failures(&[]), confirmed.findings.len().max(1) as u64, "{steps}");
+    }
+}
+
+#[test]
+fn one_of_three_servers_grants_a_lock_only_if_something_shows_that() {
+    let beside = |other: &str, steps: &str| {
+        read(&[log(steps), log(other), log("0 x PING")], Options::default())
+    };
+    let late = "0 a lock; 1500 a unlock!";
+    assert_only_possible(&beside("0 x PING", late), Assumption::IndependentServers);
+    for report in [
+        beside("0 x PING", "0 a lock; 300 a renew; 1500 a unlock!"),
+        beside("0 leasehold-1 ALONE", late),
+        beside("0 b SET other $ NX PX 1000", late),
+    ] {
+        assert_eq!(report.failures(&[]), 1);
+    }
+}
+
+#[test]
+fn a_key_is_stuck_only_if_a_client_has_waited_for_it() {
+    let start = "0 a SETNX k 1700000001000; 10 a DEL k; 100 a SETNX k 1700000001100";
+    let attempt = "b SETNX k 1700000009000";
+    for takeover in ["GETSET k 1700000009000", "DEL k; 8002 b SETNX k 1700000009000"] {
+        for (earlier, is_stuck) in [(500, false), (5_000, true)] {
+            let steps = format!(
+                "{start}; {earlier} {attempt}; 8000 {attempt}; 8002 b {takeover}; 8500 b DEL k"
+            );
+            assert_eq!(
+                named(&steps).findings.iter().any(|it| it.cause == Cause::NoTtl),
+                is_stuck,
+                "{steps}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_deadline_in_any_unit_counts_like_its_ttl() {
+    let denials = |lifetime: &dyn Fn(u64) -> u64| {
+        let attempt = |ms| format!("a EVALSHA t 1 k $-{ms} {} | EXISTS k", lifetime(ms));
+        found(&named(&at((0..30_000).step_by(1_000), attempt)))
+    };
+    let stuck = denials(&|_| 2_000);
+    assert_eq!(stuck[0].0, Cause::BlockedByOlderKey);
+    for per_second in [1, 1_000] {
+        assert_eq!(denials(&|ms| (1_700_000_002 + ms / 1_000) * per_second), stuck);
+    }
+}
+
+#[test]
+fn an_option_that_is_not_followed_is_listed_wherever_it_stands() {
+    let commands = [
+        "PEXPIRE k 1000 NX",
+        "EXPIRE k 1 LT",
+        "SET k $ IFNE x PX 1000",
+        "DELEX k IFNE $",
+        "DELEX k IFEQ $ NEW",
+        "ZADD k INCR 1 $",
+        "ZADD k NEW 1 $",
+        "HPEXPIRE k 1000 GT FIELDS 1 $",
+    ];
+    let places = [
+        "100 a lock; 200 a @",
+        "100 a lock; 200 a EVALSHA x 1 k $ | GET k | @ | DEL k",
+        "100 a EVALSHA x 1 k $ 1000 | EXISTS k | SET k $ PX 1000 | @",
+    ];
+    for steps in places.iter().flat_map(|place| commands.map(|command| place.replace('@', command)))
+    {
+        let report = report(&format!("{HEALTHY}; {steps}"));
+        assert!(report.unexplained.iter().any(|it| it.command.contains("option")), "{steps}");
+        assert_eq!(report.verdict(&[]).1, "1 unexplained command", "{steps}");
+    }
+}
