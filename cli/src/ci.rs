@@ -30,7 +30,9 @@ pub(crate) enum TestResult {
 pub(crate) struct TestCase {
     /// The file, or else the command.
     pub(crate) suite: String,
-    /// The line, if the suite is a file.
+    /// The source file, if the suite is none.
+    pub(crate) file: Option<String>,
+    /// The line in either file.
     pub(crate) line: Option<usize>,
     pub(crate) name: String,
     /// What it is about, for an annotation that has no file to show that.
@@ -148,7 +150,10 @@ fn annotation(case: &TestCase) -> Option<String> {
     let text = |text: &str| printable_quote(text).replace('%', "%25").replace('\n', "%0A");
     let value = |value: &str| text(value).replace(':', "%3A").replace(',', "%2C");
     let place = case.line.map_or(String::new(), |line| {
-        format!("file={},line={line},", value(&in_repository(&case.suite)))
+        format!(
+            "file={},line={line},",
+            value(&in_repository(case.file.as_ref().unwrap_or(&case.suite)))
+        )
     });
     let subject = case.subject.as_ref().map_or(String::new(), |subject| text(subject) + ": ");
     Some(format!("::{level} {place}title={}::{subject}{}", value(&case.name), text(&case.message)))

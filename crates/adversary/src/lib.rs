@@ -69,6 +69,7 @@ mod scheduler;
 #[cfg(test)]
 mod simulation;
 
+pub use analysis::failed_run::FailedRun;
 pub use analysis::observed::{Experiment, Observed, Sent};
 pub use analysis::timeline::{Moment, MomentKind, Row, Timeline};
 pub use campaign::{Options, Player, Progress, Task, test, test_if};
@@ -76,7 +77,9 @@ pub use disturbances::Disturbance;
 pub use guesses::template::template;
 pub use inference::test_runner::{CommandWords, TestRunner};
 pub use log::quoting::{hide_secrets_with, shortened};
-pub use log::{Deployment, End, Log, Micros, SECOND, Verified, rounded};
+pub use log::{
+    Deployment, End, ErrorReply, Log, Micros, Origin, RequestId, SECOND, Verified, rounded,
+};
 pub use measure::traffic::Traffic;
 pub use measure::{KeptRun, RunLogs, Truth, logs};
 pub use plan::harness::{Harness, Layout, ProgramKind};
@@ -94,7 +97,7 @@ pub use results::conclusion::{Assessment, Conclusion, Headline, Policy, Required
 pub use results::{
     CellResult, Coverage, Explored, Finding, Outcome, Refusal, Results, Scope, Verdict,
 };
-pub use runtime::{Backend, CopyHandle, Endpoints, MAX_EVENTS, Runtime, Servers};
+pub use runtime::{Backend, CopyHandle, Endpoints, MAX_EVENTS, Ports, Question, Runtime, Servers};
 pub use schedule::Schedule;
 pub use scheduler::limits::Growing;
 pub use scheduler::{Control, Order};

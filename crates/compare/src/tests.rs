@@ -45,6 +45,7 @@ fn outcome(verdict: Seen, reason: &str) -> Outcome {
 fn found(hazard: Hazard, faults: &str, text: &str) -> Outcome {
     let steps = faults.split(", ").map(|step| step.parse().unwrap()).collect();
     let finding = adversary::Finding {
+        play: None,
         lock: 0,
         plan: Plan { steps, ..Plan::default() },
         text: text.to_owned(),

@@ -93,6 +93,7 @@ pub(super) fn test_case(name: &str, messages: &[Message]) -> TestCase {
     let mut lines = lines.into_iter();
     TestCase {
         suite: "fake".to_owned(),
+        file: None,
         line: None,
         subject: None,
         name: name.to_owned(),

@@ -99,6 +99,7 @@ fn replay_command(results: &Results, property: Property, seed: u64) -> String {
 pub(super) fn failures(results: &Results) -> impl Iterator<Item = TestCase> {
     results.stats.broken.iter().map(|(property, count)| TestCase {
         suite: "leasehold sim".to_owned(),
+        file: None,
         line: None,
         subject: None,
         name: property.failure().id().to_owned(),

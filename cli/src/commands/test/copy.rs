@@ -60,7 +60,10 @@ impl CopyProcess {
         order: &Order,
         crashes: UnboundedSender<Crash>,
     ) -> Result<CopyProcess, Failure> {
-        let terminal = Rc::new(Terminal::open().map_err(system("opening a pseudo-terminal"))?);
+        let terminal = Rc::new(
+            Terminal::open(environment.inquiry.clone())
+                .map_err(system("opening a pseudo-terminal"))?,
+        );
         let server = if order.harness.has_own_instances() { number } else { 0 };
         let log = order
             .is_checked()

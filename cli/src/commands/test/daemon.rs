@@ -89,7 +89,10 @@ impl Daemon {
         environment: &Environment,
         endpoints: &Endpoints,
     ) -> Result<Daemon, Failure> {
-        let terminal = Rc::new(Terminal::open().map_err(system("opening a pseudo-terminal"))?);
+        let terminal = Rc::new(
+            Terminal::open(environment.inquiry.clone())
+                .map_err(system("opening a pseudo-terminal"))?,
+        );
         let launch = Launch {
             name: &format!("{}{}", kind.name(), instance + 1),
             command: &shell(line),

@@ -249,6 +249,7 @@ impl Described {
     pub(super) fn test_cases(&self, test: Option<&str>) -> Vec<TestCase> {
         let case = |name: &str, line, result, message| TestCase {
             suite: self.file.clone(),
+            file: None,
             line: Some(line),
             // Several tests may share a file.
             name: test.map_or(name.to_owned(), |test| format!("{name} in {test}")),

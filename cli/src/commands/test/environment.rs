@@ -9,11 +9,13 @@ use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::rc::Rc;
 
 use leasehold_adversary::{Endpoints, Harness, MAX_SCHEDULED_COPIES};
 use tempfile::TempDir;
 
 use super::hooks::Commands;
+use super::origins::Inquiry;
 use super::variables::{SPRING, expand, is_spring};
 use super::via::{self, Via};
 use crate::servers::command;
@@ -35,6 +37,8 @@ pub(super) struct Environment {
     /// The port of each instance of the web server. Without one, each command gets a port of its own.
     ports: RefCell<BTreeMap<usize, u16>>,
     has_web_server: bool,
+    /// In a run that looks for the origins of requests.
+    pub(super) inquiry: Option<Rc<Inquiry>>,
 }
 
 /// One command to start.
@@ -63,7 +67,12 @@ impl Environment {
         let folder = tempfile::Builder::new().prefix("leasehold-").tempdir()?;
         let inherited = via::inherited();
         let via = harness.via.iter().map(|name| Via::find(name, &inherited));
+        let inquiry = commands
+            .questions
+            .first()
+            .map(|first| Inquiry::new(folder.path().join("origins"), *first));
         Ok(Environment {
+            inquiry: inquiry.transpose()?,
             folder,
             harness: harness.clone(),
             variables: commands.variables.clone(),
@@ -158,6 +167,7 @@ impl Environment {
                 command.envs(via.redirected(*port));
             }
             self.derive_variables(command);
+            self.inquiry.iter().for_each(|inquiry| inquiry.prepare(command));
             command.env("NO_COLOR", "1").env("TERM", "dumb").stdin(Stdio::null());
             command.stdout(output.try_clone()?).stderr(output.try_clone()?);
             Ok(())

@@ -3,7 +3,7 @@
 use std::io::{Read, Seek, SeekFrom};
 use std::time::Duration;
 
-use leasehold_adversary::{Endpoints, Verified};
+use leasehold_adversary::{Endpoints, RequestId, Verified};
 use leasehold_virtual_time::RealSpeed;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
@@ -35,6 +35,8 @@ pub(super) struct Commands {
     pub(super) start_limit: Duration,
     /// The names in the project file's `env`.
     pub(super) variables: Vec<String>,
+    /// The requests whose origins the run is to find.
+    pub(super) questions: Vec<RequestId>,
 }
 
 pub(super) struct Hooks<'a> {

@@ -1,6 +1,8 @@
 //! The results as JSON.
 
-use leasehold_adversary::{Coverage, Explored, Hazard, MomentKind, Trigger, Verdict, rounded};
+use leasehold_adversary::{
+    Coverage, ErrorReply, Explored, Hazard, MomentKind, Origin, Timeline, Trigger, Verdict, rounded,
+};
 use leasehold_history::Severity;
 use serde::Serialize;
 
@@ -40,6 +42,9 @@ struct Refusal<'a> {
     reason: String,
     remedy: &'static str,
     output: &'a [String],
+    /// What has happened in an undisturbed run that has failed.
+    timeline: Vec<Moment>,
+    errors: &'a [ErrorReply],
 }
 
 #[derive(Serialize)]
@@ -78,6 +83,8 @@ struct HazardResult<'a> {
     copies: Option<usize>,
     plan_file: Option<String>,
     replay: Option<String>,
+    /// `FILE:LINE` of the most telling request.
+    source: Option<String>,
     timeline: Vec<Moment>,
 }
 
@@ -86,6 +93,23 @@ struct Moment {
     at_ms: i64,
     kind: MomentKind,
     text: String,
+    source: Option<String>,
+    from_library: bool,
+}
+
+fn source((file, line): (&str, usize)) -> String {
+    format!("{file}:{line}")
+}
+
+fn moments(timeline: Option<&Timeline>) -> Vec<Moment> {
+    let moments = timeline.iter().flat_map(|timeline| &timeline.moments).map(|moment| Moment {
+        at_ms: moment.at / 1_000,
+        kind: moment.kind,
+        text: moment.sentence(),
+        source: moment.origin.as_ref().and_then(Origin::line).map(source),
+        from_library: moment.origin == Some(Origin::Library),
+    });
+    moments.collect()
 }
 
 /// The results of several tests.
@@ -131,6 +155,8 @@ pub(super) fn of<'a>(summary: &Summary<'a>) -> Json<'a> {
             reason,
             remedy,
             output: &results.output,
+            timeline: moments(results.failed_run.as_ref().map(|run| &run.timeline)),
+            errors: results.failed_run.as_ref().map_or(&[], |run| &run.errors),
         }),
         locks: locks.collect(),
         work: Work {
@@ -152,7 +178,6 @@ pub(super) fn of<'a>(summary: &Summary<'a>) -> Json<'a> {
 
 fn hazard<'a>(summary: &Summary<'a>, entry: &Entry<'a>) -> HazardResult<'a> {
     let outcome = entry.outcome;
-    let moments = outcome.finding.iter().flat_map(|finding| &finding.timeline.moments);
     HazardResult {
         name: entry.hazard,
         severity: entry.severity(),
@@ -171,12 +196,7 @@ fn hazard<'a>(summary: &Summary<'a>, entry: &Entry<'a>) -> HazardResult<'a> {
         copies: outcome.finding.as_ref().map(|found| found.plan.others + 1),
         plan_file: entry.plan_file.map(|file| file.to_string_lossy().into_owned()),
         replay: summary.replay(entry),
-        timeline: moments
-            .map(|moment| Moment {
-                at_ms: moment.at / 1_000,
-                kind: moment.kind,
-                text: moment.sentence(),
-            })
-            .collect(),
+        source: entry.source().map(source),
+        timeline: moments(outcome.finding.as_ref().map(|found| &found.timeline)),
     }
 }

@@ -149,7 +149,7 @@ impl ProgramArgs {
                     coloured(Level::Error, "Nothing written"),
                     shown(&reason)
                 ));
-                super::text::add_advice(&mut report, remedy, &results.output);
+                super::text::add_advice(&mut report, remedy, &results);
                 report.print(args.json)?;
                 return Ok(Err(if results.is_interrupted {
                     ExitStatus::Truncated

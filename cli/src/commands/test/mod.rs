@@ -13,6 +13,7 @@ mod live_output;
 mod load;
 mod logs;
 mod notes;
+mod origins;
 mod other_servers;
 mod page;
 mod pass;
@@ -55,6 +56,7 @@ pub(crate) use learn::ProgramArgs;
 use logs::Keeper;
 pub(crate) use logs::{LogsArgs, write_logs_again};
 use other_servers::{Consent, OtherServers};
+use plans::PlanFiles;
 use player::Workers;
 use project::Project;
 pub(crate) use project::junit_of_project;
@@ -144,9 +146,14 @@ fn play(
     let workers = Workers::new(test, servers, keeper.as_ref(), stop, others, progress)?;
     let options =
         Options { fails_fast: args.fail_fast, plays_all_holds: args.all_holds, ..test.options() };
-    let results = leasehold_adversary::test_if(&workers, &options, is_suitable);
+    let mut results = leasehold_adversary::test_if(&workers, &options, is_suitable)?;
+    if !args.is_init {
+        results = origins::locate(
+            &workers,
+            &Summary::new(args, test, &results, &PlanFiles::new(), &[], None),
+        );
+    }
     drop(workers);
-    let mut results = results?;
     keeper.map(|keeper| keeper.finish(&results.profile)).transpose()?;
     program::hide_in(&mut results);
     if let (Some(Refusal::Failed(End::Exited(code))), []) =

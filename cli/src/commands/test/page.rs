@@ -47,7 +47,10 @@ fn test(summary: &Summary<'_>, prefix: &str) -> String {
         summary.test.name.as_ref().map_or(verdict.to_owned(), |name| format!("{name}: {verdict}"));
     let learned: String =
         summary.learned(usize::MAX).iter().map(|line| element("p", line)).collect();
-    let advice = summary.refusal().map_or(String::new(), |(_, advice)| element("p", advice));
+    let advice = summary.refusal().map_or(String::new(), |(_, advice)| {
+        let run = super::refusal::failed_run(summary.results).join("\n");
+        element("p", advice) + &if run.is_empty() { run } else { element("pre", &run) }
+    });
     let described: String = summary
         .described
         .iter()
@@ -188,7 +191,10 @@ fn picture(timeline: &Timeline, level: Level, is_open: bool) -> String {
         };
         let time = element("code", &format!("{:.3}s", moment.at as f64 / 1e6));
         let point = scale.bar(&format!("point {class}"), moment.at, moment.at, &moment.text);
-        let line = row(&format!("{time} {}", escaped(&moment.text)), &scale.track(&point));
+        let line = row(
+            &format!("{time} {}{}", escaped(&moment.text), escaped(&moment.place())),
+            &scale.track(&point),
+        );
         let is_minor = !is_open && moment.kind != MomentKind::Fault && Some(index) < last_fault;
         has_minor |= is_minor;
         html += &if is_minor { format!("<div class=\"minor\">{line}</div>") } else { line };

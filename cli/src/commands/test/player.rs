@@ -7,12 +7,14 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use leasehold_adversary::{End, KeptRun, Log, Order, Player, Pose, Progress, Servers};
+use leasehold_adversary::{End, KeptRun, Log, Order, Player, Pose, Progress, RequestId, Servers};
 use leasehold_rig::RigError;
 use rustix::process::Pid;
 
+use super::hooks::Commands;
 use super::live_output::LiveOutput;
 use super::logs::Keeper;
+use super::origins::Answer;
 use super::other_servers::{Consent, OtherServers, Watch, has_used_redis};
 use super::progress::Display;
 use super::selection::Test;
@@ -42,6 +44,8 @@ pub(super) struct Workers<'a> {
     progress: Display,
     /// The one with the programs of `--serve` and `--worker`, between two runs.
     idle: Mutex<Option<Worker>>,
+    /// The order of the latest undisturbed run.
+    undisturbed: Mutex<Option<Order>>,
 }
 
 struct Worker {
@@ -88,6 +92,7 @@ impl<'a> Workers<'a> {
             has_checked: AtomicBool::new(false),
             progress,
             idle: Mutex::default(),
+            undisturbed: Mutex::default(),
         })
     }
 
@@ -104,6 +109,40 @@ impl<'a> Workers<'a> {
             output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
         });
         Ok(Worker { child, lines, pose: order.pose.clone() })
+    }
+
+    pub(super) fn undisturbed_order(&self) -> Option<Order> {
+        self.undisturbed.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Plays a run that finds the origins of these requests, for as long as `needs_more` says so after each answer.
+    pub(super) fn inquire(
+        &self,
+        order: &Order,
+        requests: &[RequestId],
+        mut needs_more: impl FnMut(Answer) -> bool,
+    ) -> Option<()> {
+        let is_stopped = || self.stop.load(Ordering::Relaxed);
+        requests.first().filter(|_| !is_stopped())?;
+        // A web server or worker must start anew in order to be asked.
+        drop(self.idle.lock().ok()?.take());
+        let mut worker = self.start(order).ok()?;
+        let commands = Commands { questions: requests.to_vec(), ..self.test.commands() };
+        let request = serde_json::to_string(&(self.servers, commands, order)).ok()?;
+        writeln!(worker.child.stdin.as_mut()?, "{request}").ok()?;
+        let began = leasehold_rig::now();
+        let limit = virtual_time::real_limit(&self.test.settings).unwrap_or(Duration::MAX);
+        let mut goes_on = true;
+        while goes_on && !is_stopped() && began.elapsed() < limit {
+            goes_on = match worker.lines.recv_timeout(POLL).map(|line| serde_json::from_str(&line))
+            {
+                Ok(Ok(Message::Located(answer))) => needs_more(answer),
+                Ok(Ok(Message::Started)) | Err(RecvTimeoutError::Timeout) => true,
+                Ok(_) | Err(RecvTimeoutError::Disconnected) => false,
+            };
+        }
+        worker.end();
+        Some(())
     }
 
     /// Returns whether the run was stopped for a question.
@@ -146,8 +185,9 @@ impl<'a> Workers<'a> {
                 worker.end();
                 return Err(virtual_time::too_slow(limit));
             }
-            if has_started && (real_limit.is_none() || began.elapsed() > virtual_time::TIME_ON_CORE)
-            {
+            let needs_core =
+                self.test.settings.virtual_time && began.elapsed() <= virtual_time::TIME_ON_CORE;
+            if has_started && !needs_core {
                 started();
             }
             let mut pause = POLL;
@@ -201,6 +241,9 @@ impl Player for Workers<'_> {
         let keeper =
             self.keeper.filter(|_| order.schedule().is_none() && !order.harness.takes_turns());
         let order = Order { keeps_traffic: keeper.is_some(), ..order.clone() };
+        if order.play.is_none() {
+            *self.undisturbed.lock().unwrap_or_else(PoisonError::into_inner) = Some(order.clone());
+        }
         let idle = || self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         let kept = idle().take().filter(|worker| worker.pose == order.pose);
         let mut worker = kept.map_or_else(|| self.start(&order), Ok).map_err(system)?;
@@ -235,7 +278,7 @@ impl Player for Workers<'_> {
                     text.lines().map(|line| format!("{:.500}", masked_line(line))).collect();
                 Err(Failure::Command(lines.join("\n")))
             }
-            Some(Message::Started) | None => {
+            Some(Message::Started | Message::Located(_)) | None => {
                 let status = worker.child.wait().map_err(system)?;
                 Err(Failure::Server(format!("a run has ended without a result ({status})")))
             }

@@ -1,6 +1,7 @@
 //! The story of a schedule, with the copies side by side.
 
 use leasehold_adversary::{MomentKind, Timeline};
+use textwrap::core::display_width;
 
 use super::text::shown;
 use crate::page::{element, escaped};
@@ -41,9 +42,8 @@ pub(super) fn columns(timeline: &Timeline, width: usize, is_whole: bool) -> Stri
     let headings = headings(timeline);
     let count = headings.len();
     let each = (width.saturating_sub(3 * (count - 1)) / count).max(1);
-    let padded = |text: &str| {
-        text.to_owned() + &" ".repeat(each.saturating_sub(textwrap::core::display_width(text)))
-    };
+    let padded =
+        |text: &str| text.to_owned() + &" ".repeat(each.saturating_sub(display_width(text)));
     let row = |cells: Vec<String>| cells.join(" | ").trim_end().to_owned() + "\n";
 
     let mut table = row(headings.iter().map(|heading| padded(heading)).collect());
@@ -53,11 +53,21 @@ pub(super) fn columns(timeline: &Timeline, width: usize, is_whole: bool) -> Stri
     for moment in moments.filter(|moment| is_whole || !moment.is_minor) {
         // The library takes an ellipsis for two columns.
         let text = shown(&moment.text).replace('…', "...");
+        let place = shown(&moment.place());
         let Some(copy) = moment.copy else {
-            table += &(wrapped(&format!("{UNKNOWN} {text}"), width) + "\n");
+            table += &(wrapped(&format!("{UNKNOWN} {text}{place}"), width) + "\n");
             continue;
         };
         let cell = if is_whole { wrapped(&text, each) } else { in_two_rows(&text, each) };
+        let fits =
+            display_width(cell.lines().last().unwrap_or_default()) + display_width(&place) <= each;
+        let is_worth_row =
+            is_whole || moment.is_about_stale_value() || moment.kind == MomentKind::Fault;
+        let cell = match (fits, is_worth_row) {
+            (true, _) => cell + &place,
+            (false, true) => format!("{cell}\n{}", wrapped(&format!(" {place}"), each)),
+            (false, false) => cell,
+        };
         for line in cell.lines() {
             table +=
                 &row((0..count).map(|it| padded(if it == copy { line } else { "" })).collect());
@@ -78,7 +88,7 @@ pub(super) fn table(timeline: &Timeline) -> String {
     let headings = headings(timeline);
     let count = headings.len();
     let rows = timeline.moments.iter().map(|moment| {
-        let text = escaped(&moment.text);
+        let text = escaped(&(moment.text.clone() + &moment.place()));
         let class = match moment.kind {
             _ if moment.is_about_stale_value() => "found",
             MomentKind::Program => "held",

@@ -1,11 +1,22 @@
 //! Says why nothing was checked, and what to do.
 
 use leasehold_adversary::{
-    CommandWords, Deployment, End, Hazard, MAX_EVENTS, Refusal, SECOND, Verdict, shortened,
+    CommandWords, Deployment, End, ErrorReply, Hazard, MAX_EVENTS, Refusal, Results, SECOND,
+    Verdict, shortened,
 };
 use leasehold_history::words::list;
 
 use super::summary::Summary;
+
+/// The lines that show an undisturbed run which has failed: its timeline, and the errors that Redis has answered.
+pub(super) fn failed_run(results: &Results) -> Vec<String> {
+    let Some(run) = &results.failed_run else { return Vec::new() };
+    let errors = run.errors.iter().map(|ErrorReply { command, error, count }| match count {
+        1 => format!("Redis answered {command} with: {error}"),
+        _ => format!("Redis answered {command} {count} times with: {error}"),
+    });
+    super::text::timeline(&run.timeline).into_iter().chain(errors).collect()
+}
 
 impl Summary<'_> {
     fn has_failed_in_pytest(&self) -> bool {
@@ -34,11 +45,14 @@ impl Summary<'_> {
         if let Some((code, cause)) =
             self.results.error_reply.as_ref().filter(|_| !self.may_have_found_cause())
         {
-            let reason = format!(
-                "the undisturbed run failed after Redis had answered {code} [{}]",
-                cause.id()
+            let name = cause.map_or(String::new(), |cause| format!(" [{}]", cause.id()));
+            let reason =
+                format!("the undisturbed run failed after Redis had answered {code}{name}");
+            let remedy = cause.map_or(
+                "correct the request that Redis rejects; a library may hide that error",
+                |it| it.remedy(),
             );
-            return self.results.refusal.as_ref().map(|_| (reason, cause.remedy()));
+            return self.results.refusal.as_ref().map(|_| (reason, remedy));
         }
         let (reason, advice) = match self.results.refusal.as_ref()? {
             Refusal::Failed(End::Exited(code)) => {
@@ -57,6 +71,14 @@ impl Summary<'_> {
                     return Some((
                         reason,
                         "fix what was found; faults are played once the command succeeds",
+                    ));
+                }
+                if let Some(steps) =
+                    self.results.failed_run.as_ref().and_then(|run| run.unprotected.as_ref())
+                {
+                    return Some((
+                        format!("the undisturbed run ended with {end}, and {steps}"),
+                        "if those need the lock, fix that first; faults are played once the command succeeds",
                     ));
                 }
                 if self.test.settings.harness().has_check() {

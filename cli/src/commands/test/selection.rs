@@ -95,6 +95,7 @@ impl Test {
         let Settings { setup, verify, other, serve, worker, allow_server, timeout, .. } =
             self.settings.clone();
         Commands {
+            questions: Vec::new(),
             setup,
             verify,
             other,

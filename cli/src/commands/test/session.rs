@@ -75,6 +75,14 @@ impl Session {
         runtime: &mut Runtime,
         order: &Order,
     ) -> Result<Log, Failure> {
+        if let Some(inquiry) = self.environment.inquiry.clone() {
+            spawn_local(
+                Rc::clone(&inquiry).answer(runtime.ask_about(self.commands.questions.clone())),
+            );
+            let result = self.try_to_play(runtime, order).await;
+            inquiry.finish().await;
+            return result;
+        }
         match self.try_to_play(runtime, order).await {
             Err(Failure::Command(text)) if order.harness.has_own_instances() => {
                 self.stop_copies().await?;
@@ -244,6 +252,9 @@ impl Session {
         order: &Order,
         log: &mut Log,
     ) -> Result<(), Failure> {
+        if self.environment.inquiry.is_some() {
+            return Ok(());
+        }
         let is_complete = order.is_checked() && log.end == End::Decided;
         self.was_cut_short = !is_complete && !matches!(log.end, End::Exited(_));
         self.daemons.all.iter_mut().for_each(|daemon| daemon.report_to(None));

@@ -4,14 +4,15 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
 use leasehold_adversary::{
-    Assessment, Conclusion, Hazard, Headline, Lock, Outcome, Policy, Results, Scope, Trigger,
-    Verdict, rounded,
+    Assessment, Conclusion, Hazard, Headline, Lock, Moment, Outcome, Policy, Results, Scope,
+    Trigger, Verdict, rounded,
 };
 use leasehold_history::words::{duration, list};
 use leasehold_world::counted;
 
 use super::args::TestArgs;
 use super::description::Described;
+use super::origins::DECISIVE;
 use super::other_servers::OtherServer;
 use super::plans::PlanFiles;
 use super::selection::Test;
@@ -124,6 +125,26 @@ impl Entry<'_> {
             0 => faults.to_owned(),
             others => format!("{} copies, {faults}", others + 1),
         })
+    }
+
+    /// The most telling requests of its finding whose origins are known, each origin once.
+    pub(super) fn located(&self) -> Vec<&Moment> {
+        let mut located: Vec<&Moment> = Vec::new();
+        for moment in
+            self.outcome.finding.iter().flat_map(|found| found.timeline.requests_by_weight())
+        {
+            if moment.origin.is_some() && located.iter().all(|known| known.origin != moment.origin)
+            {
+                located.push(moment);
+            }
+        }
+        located.truncate(DECISIVE);
+        located
+    }
+
+    /// The file and the line to look at first.
+    pub(super) fn source(&self) -> Option<(&str, usize)> {
+        self.located().into_iter().find_map(|moment| moment.origin.as_ref()?.line())
     }
 
     pub(super) fn remedy(&self) -> String {
@@ -313,6 +334,7 @@ impl<'a> Summary<'a> {
         let case = |name: &str, lock, result, message, details| TestCase {
             suite: self.test.name.clone().unwrap_or_else(|| "test".to_owned()),
             line: None,
+            file: None,
             name: name.to_owned(),
             subject: self.subject(lock),
             result,
@@ -320,7 +342,10 @@ impl<'a> Summary<'a> {
             details,
         };
         let refusal = self.refusal().map(|(reason, advice)| {
-            let details = [format!("→ {advice}")].into_iter().chain(self.results.output.clone());
+            let details = [format!("→ {advice}")]
+                .into_iter()
+                .chain(super::refusal::failed_run(self.results))
+                .chain(self.results.output.clone());
             case("undisturbed run", None, TestResult::Failed, reason, details.collect())
         });
         let hazards = self.entries.iter().map(|entry| {
@@ -343,13 +368,9 @@ impl<'a> Summary<'a> {
                 finding.iter().flat_map(|found| super::text::timeline(&found.timeline)).collect();
             details.extend((!hint.is_empty()).then(|| format!("→ {hint}")));
             details.extend(self.replay(entry).map(|line| format!("replay: {line}")));
-            case(
-                &entry.name(),
-                finding.as_ref().and_then(|found| self.results.lock_of(entry.hazard, found)),
-                result,
-                message,
-                details,
-            )
+            let lock = finding.as_ref().and_then(|found| self.results.lock_of(entry.hazard, found));
+            let (file, line) = entry.source().map(|(file, line)| (file.to_owned(), line)).unzip();
+            TestCase { file, line, ..case(&entry.name(), lock, result, message, details) }
         });
         let fields = self.described.iter().flat_map(|it| it.test_cases(self.test.name.as_deref()));
         refusal.into_iter().chain(hazards).chain(fields).collect()

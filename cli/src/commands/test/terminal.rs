@@ -5,6 +5,7 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
+use std::rc::Rc;
 
 use rustix::fs::OFlags;
 use rustix::io::{FdFlags, fcntl_setfd, ioctl_fionbio};
@@ -12,14 +13,17 @@ use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{OptionalActions, OutputModes, Winsize, tcgetattr, tcsetattr, tcsetwinsize};
 use tokio::net::unix::pipe::Receiver;
 
+use super::origins::Inquiry;
+
 pub(super) struct Terminal {
     ours: Receiver,
     /// The end to which the command writes.
     pub(super) theirs: File,
+    inquiry: Option<Rc<Inquiry>>,
 }
 
 impl Terminal {
-    pub(super) fn open() -> io::Result<Terminal> {
+    pub(super) fn open(inquiry: Option<Rc<Inquiry>>) -> io::Result<Terminal> {
         let ours = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY)?;
         fcntl_setfd(&ours, FdFlags::CLOEXEC)?;
         grantpt(&ours)?;
@@ -34,7 +38,7 @@ impl Terminal {
         tcsetattr(&theirs, OptionalActions::Now, &modes)?;
         ioctl_fionbio(&ours, true)?;
         leasehold_virtual_time::watch_terminal(ours.as_fd())?;
-        Ok(Terminal { ours: Receiver::from_owned_fd_unchecked(ours)?, theirs })
+        Ok(Terminal { ours: Receiver::from_owned_fd_unchecked(ours)?, theirs, inquiry })
     }
 
     /// Waits for output. This is cancel safe.
@@ -60,6 +64,7 @@ impl Terminal {
         let mut bytes = vec![0; 1 << 14];
         let length = rustix::io::read(&self.ours, &mut bytes)?;
         bytes.truncate(length);
+        self.inquiry.iter().for_each(|inquiry| inquiry.overhear(&bytes));
         Ok(bytes)
     }
 }

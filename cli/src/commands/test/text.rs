@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_adversary::{Hazard, MomentKind, Outcome, Timeline, Verdict};
+use leasehold_adversary::{Hazard, MomentKind, Outcome, Results, Timeline, Verdict};
 use leasehold_history::words::list;
 use serde::Serialize;
 
@@ -32,7 +32,7 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
     let is_detailed = summary.args.verbose || summary.test.plans.len() == 1;
     add_headline(&mut report, summary);
     if let Some((_, advice)) = summary.refusal() {
-        add_advice(&mut report, advice, &summary.results.output);
+        add_advice(&mut report, advice, summary.results);
     } else {
         let limit = if is_detailed { usize::MAX } else { LOCKS };
         summary.learned(limit).iter().for_each(|line| report.text(shown(line)));
@@ -204,6 +204,11 @@ pub(super) fn findings(
             let plan = entry.circumstances().unwrap_or_default();
             let lines = timeline(&found.timeline).into_iter().map(|line| shown(&line) + "\n");
             report.code(format!("plan: {plan}\n{}", lines.collect::<String>()));
+        } else if let located @ [_, ..] = &mut entry.located()[..] {
+            located.sort_by_key(|moment| moment.at);
+            report.code(String::from_iter(
+                located.iter().map(|it| shown(&(it.sentence() + &it.place())) + "\n"),
+            ));
         }
     }
 }
@@ -243,14 +248,20 @@ pub(super) fn timeline(timeline: &Timeline) -> Vec<String> {
             MomentKind::Fault => "FAULT ",
             MomentKind::Finding => "FOUND ",
         };
-        format!("{:7.3}s  {mark}{}", moment.at as f64 / 1e6, moment.sentence())
+        format!("{:7.3}s  {mark}{}{}", moment.at as f64 / 1e6, moment.sentence(), moment.place())
     });
     lines.collect()
 }
 
-/// Adds what to do after a refusal, and the `output` of the program that may explain it.
-pub(super) fn add_advice<T: Serialize>(report: &mut Report<T>, advice: &str, output: &[String]) {
+/// Adds what to do after a refusal, and what may explain it: the run that has failed, and the output of the program.
+pub(super) fn add_advice<T: Serialize>(report: &mut Report<T>, advice: &str, results: &Results) {
     report.text(format!("→ {advice}"));
+    let run = super::refusal::failed_run(results);
+    if !run.is_empty() {
+        report.text("In that run:");
+        report.code(String::from_iter(run.iter().map(|line| shown(line) + "\n")));
+    }
+    let output = &results.output;
     if !output.is_empty() {
         report.text("Its output ends with:");
         report.code(output.iter().map(|line| format!("| {}\n", shown(line))).collect::<String>());

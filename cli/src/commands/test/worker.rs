@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::LocalSet;
 
 use super::hooks::Commands;
+use super::origins::Answer;
 use super::session::Session;
 use super::virtual_time;
 use crate::exit::Failure;
@@ -39,6 +40,7 @@ pub(super) type Request = (Servers, Commands, Order);
 #[derive(Serialize, Deserialize)]
 pub(super) enum Message {
     Started,
+    Located(Answer),
     Ended(Box<Log>),
     Failed(String),
     /// One of the user's commands is broken. The text may quote its output.

@@ -15,10 +15,16 @@ pub(crate) struct Socket {
 
 /// The inodes of the sockets of a process, of any protocol.
 pub(crate) fn of_process(id: Pid) -> impl Iterator<Item = u64> {
+    descriptors(id).map(|(_, inode)| inode)
+}
+
+/// The descriptor and the inode of each socket of a process.
+pub(crate) fn descriptors(id: Pid) -> impl Iterator<Item = (u32, u64)> {
     let files = fs::read_dir(format!("/proc/{id}/fd")).into_iter().flatten().flatten();
     files.filter_map(|file| {
         let target = fs::read_link(file.path()).ok()?;
-        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+        let inode = target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()?;
+        Some((file.file_name().to_str()?.parse().ok()?, inode))
     })
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod conflicts;
 pub(crate) mod contention;
 pub(crate) mod denied;
 mod essentials;
+pub(crate) mod failed_run;
 pub(crate) mod footprint;
 pub(crate) mod interleaving;
 pub(crate) mod ledger;

@@ -38,7 +38,7 @@ pub(super) fn side_by_side(interleaving: &Interleaving<'_>, until: Micros, text:
     let mut moments = folded(&essentials::choose(moments));
     moments.extend(hidden.into_iter().map(|(copy, count)| {
         let text = format!("(not shown: {})", counted(count, "other request"));
-        Moment { at: until, kind: kind_of_copy(copy), text, copy, is_minor: true }
+        Moment { copy, is_minor: true, ..Moment::new(until, kind_of_copy(copy), text) }
     }));
     moments.push(Moment::new(until, MomentKind::Finding, text));
     let zero = moments[0].at;
@@ -85,7 +85,10 @@ fn moments(
         let copy = interleaving.copy_of(index);
         let is_ours = matches!(event, Event::Scheduled(_));
         let kind = if is_ours { MomentKind::Fault } else { kind_of_copy(copy) };
-        Some((Moment { copy, ..Moment::new(*at, kind, text) }, relevance))
+        Some((
+            Moment { copy, request: event.request_id(), ..Moment::new(*at, kind, text) },
+            relevance,
+        ))
     });
     moments.collect()
 }
@@ -116,7 +119,11 @@ fn count_repetitions(
 impl Moment {
     /// Whether this moment is a read that another copy has outdated, or the write that has done so.
     pub fn is_about_stale_value(&self) -> bool {
-        self.text.contains(STALE) || self.text.contains(CHANGE)
+        self.is_stale_read() || self.text.contains(CHANGE)
+    }
+
+    pub(super) fn is_stale_read(&self) -> bool {
+        self.text.contains(STALE)
     }
 }
 
@@ -294,7 +301,11 @@ fn folded(moments: &[Moment]) -> Vec<Moment> {
             0 | 1 => shown.extend_from_slice(stretch),
             hidden => {
                 shown.extend_from_slice(&stretch[..kept]);
-                shown.push(Moment { text: format!("… {hidden} more"), ..stretch[kept].clone() });
+                shown.push(Moment {
+                    text: format!("… {hidden} more"),
+                    request: None,
+                    ..stretch[kept].clone()
+                });
                 shown.extend_from_slice(&stretch[kept + hidden..]);
             }
         }

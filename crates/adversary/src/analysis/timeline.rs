@@ -1,6 +1,6 @@
 //! The timeline of a finding: what happened to its key, briefly.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use serde::Serialize;
@@ -10,7 +10,9 @@ use super::activity::{Activity, WorkDone};
 use super::interleaving::Interleaving;
 use super::side_by_side::side_by_side;
 use crate::log::quoting::masked;
-use crate::log::{Effect, Event, Events, Log, MS, Micros, Request, Resource, tokens};
+use crate::log::{
+    Effect, Event, Events, Log, MS, Micros, Origin, Request, RequestId, Resource, tokens,
+};
 use crate::profile::Profile;
 use crate::profile::work::Recogniser;
 use crate::{Fault, Role};
@@ -35,6 +37,33 @@ pub struct Timeline {
     pub rival: Vec<(Micros, Micros)>,
 }
 
+impl Timeline {
+    /// The moments that are about a request, with the most telling first: a stale read or else the program's last request,
+    /// then those that have met a fault or a hold. Of equal ones, the later comes first.
+    pub fn requests_by_weight(&self) -> Vec<&Moment> {
+        let mut moments =
+            Vec::from_iter(self.moments.iter().rev().filter(|it| it.request.is_some()));
+        let last = moments
+            .iter()
+            .find(|it| it.kind == MomentKind::Program && it.copy.is_none())
+            .map(|it| it.request);
+        moments.sort_by_key(|it| {
+            let is_last = Some(it.request) == last && it.kind == MomentKind::Program;
+            (
+                it.is_minor,
+                !it.is_stale_read(),
+                !is_last,
+                it.kind != MomentKind::Fault,
+                !it.is_about_stale_value(),
+                it.kind == MomentKind::Rival,
+            )
+        });
+        let mut known = BTreeSet::new();
+        moments.retain(|it| known.insert(it.request));
+        moments
+    }
+}
+
 /// What one copy of the program did.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Row {
@@ -55,11 +84,30 @@ pub struct Moment {
     pub copy: Option<usize>,
     /// In the timeline of a schedule: whether a short view leaves the moment out.
     pub is_minor: bool,
+    /// The request that the moment is about; for a moment that repeats, the first.
+    #[serde(skip)]
+    pub request: Option<RequestId>,
+    /// Where that request comes from, once the program has been asked.
+    #[serde(skip)]
+    pub origin: Option<Origin>,
 }
 
 impl Moment {
     pub(super) fn new(at: Micros, kind: MomentKind, text: impl Into<String>) -> Moment {
-        Moment { at, kind, text: text.into(), copy: None, is_minor: false }
+        Moment {
+            at,
+            kind,
+            text: text.into(),
+            copy: None,
+            is_minor: false,
+            request: None,
+            origin: None,
+        }
+    }
+
+    /// What follows the text, such as ` [charge.py:5]`. It is empty without an origin.
+    pub fn place(&self) -> String {
+        self.origin.as_ref().map_or(String::new(), |origin| format!(" [{origin}]"))
     }
 
     /// The text with the number of its copy, for a list without columns.
@@ -114,11 +162,18 @@ pub(crate) fn timeline(run: &Run<'_>, until: Micros, key: &str, text: &str) -> T
         moments.extend(own);
         rows.push(row);
     }
-    moments.sort_by_key(|(moment, _)| moment.at);
-    let several_nodes = profile.locks.iter().any(|lock| lock.nodes.len() > 1);
-    let mut moments = shortened(grouped(moments), several_nodes);
+    let mut moments = condensed(profile, moments);
     moments.push(Moment::new(until, MomentKind::Finding, text));
     from_zero(Timeline { moments, rows, rival: holds_of_rival(run.log, key, until) })
+}
+
+/// Sorts moments, each of which comes with its server, joins the equal ones, and leaves out what does not fit.
+pub(super) fn condensed(
+    profile: &Profile,
+    mut moments: Vec<(Moment, Option<usize>)>,
+) -> Vec<Moment> {
+    moments.sort_by_key(|(moment, _)| moment.at);
+    shortened(grouped(moments), profile.locks.iter().any(|lock| lock.nodes.len() > 1))
 }
 
 /// When the timeline of a finding at `until` begins. With several copies, that is when the first was let in. With one,
@@ -196,7 +251,6 @@ fn moments_and_row(
     let recogniser = Recogniser::new(&profile.work);
     let mut moments = Vec::new();
     let mut last_line = None;
-    let mut add = |at, kind, text: String, node| moments.push((Moment::new(at, kind, text), node));
     for (at, event) in log.events().filter(|(at, _)| is_shown(at)) {
         if let Event::Line(line) = event {
             let is_unusual = recogniser.step(event).is_none() && !profile.is_usual(line);
@@ -207,15 +261,16 @@ fn moments_and_row(
         }
         let Some((kind, text)) = describe_event(event, key) else { continue };
         let node = if let Resource::Server(node) = event.resource() { node } else { None };
-        add(at, kind, text, node);
+        moments.push((Moment { request: event.request_id(), ..Moment::new(at, kind, text) }, node));
     }
+    let mut add = |at, text| moments.push((Moment::new(at, MomentKind::Program, text), None));
     for lease in leases.clone().filter(|lease| lease.has_expired(until + 1)) {
-        add(lease.until, MomentKind::Program, "its lease ends".to_owned(), None);
+        add(lease.until, "its lease ends");
     }
     let steps: Vec<_> = steps.iter().filter(|step| is_shown(&step.at)).collect();
     for run in steps.chunk_by(|one, next| one.lease.is_some() == next.lease.is_some()) {
         let text = if is_covered(run[0]) { "it works" } else { "it works without the lock" };
-        add(run[0].at, MomentKind::Program, text.to_owned(), None);
+        add(run[0].at, text);
     }
     let steps = &steps[steps.len().saturating_sub(STEPS)..];
     let row = Row {

@@ -156,6 +156,7 @@ mod tests {
         let profile = Profile { locks: vec![lock; 2], ..Profile::default() };
         let pause = Plan::alone(0, &[Step::first(Fault::Pause, Role::Work)]);
         let finding = Finding {
+            play: None,
             lock: 1,
             plan: pause.clone(),
             text: String::new(),

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use leasehold_history::LockFailure;
 
+use crate::inference::{repeated, with_roles};
 use crate::log::{End, Events, Log};
 use crate::results::Refusal;
+use crate::{FailedRun, Profile, Work};
 
 const LAST_LINES: usize = 10;
 const FAILURE_WORDS: [&str; 9] =
@@ -58,17 +60,33 @@ pub(super) fn telling_output(logs: &[Log]) -> Vec<String> {
     output
 }
 
-/// The last error with a known cause that a server has answered in a failed run. An error is ignored if the same request
+/// The last error that a server has answered in a failed run, or rather one with a known cause. An error is ignored if the same request
 /// has later succeeded, as after the `NOSCRIPT` with which most clients begin. Only scripts and conditional requests count,
 /// since the causes are those of locks.
-pub(super) fn error_reply(logs: &[Log]) -> Option<(String, LockFailure)> {
+pub(super) fn error_reply(logs: &[Log]) -> Option<(String, Option<LockFailure>)> {
     let mut sent_later = BTreeSet::new();
     let requests = logs.iter().find(|log| !log.has_succeeded())?.requests().rev();
-    let mut last_tries = requests.filter(|(_, it)| sent_later.insert((&it.signature, &it.key)));
-    last_tries.find_map(|(_, request)| {
-        let code = request.error.as_ref().filter(|_| request.is_conditional)?;
-        Some((code.clone(), LockFailure::of_error_reply(code)?))
-    })
+    let last_tries = requests.filter(|(_, it)| sent_later.insert((&it.signature, &it.key)));
+    let codes = last_tries
+        .filter_map(|(_, request)| request.error.as_ref().filter(|_| request.is_conditional));
+    codes
+        .map(|code| (code.clone(), LockFailure::of_error_reply(code)))
+        .min_by_key(|(_, cause)| cause.is_none())
+}
+
+/// What the run that has failed shows. Its steps are the lines that match the user's `regex`, or else those that repeat.
+pub(super) fn failed_run(
+    profile: &Profile,
+    regex: Option<&str>,
+    logs: &[Log],
+) -> Option<FailedRun> {
+    let log = logs.iter().find(|log| !log.has_succeeded())?;
+    let work = match regex {
+        Some(regex) => Work { regex: Some(regex.to_owned()), ..Work::default() },
+        None => repeated(std::slice::from_ref(log), None, &BTreeSet::new())
+            .unwrap_or_else(|| profile.work.clone()),
+    };
+    Some(FailedRun::new(profile, &work, &with_roles(profile, log)))
 }
 
 #[cfg(test)]

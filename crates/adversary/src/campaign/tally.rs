@@ -317,6 +317,7 @@ mod tests {
     fn an_acquitted_finding_does_not_return_when_its_plan_is_played_again() {
         let (plan, hazard) = (Plan::default(), Hazard::WorksAfterPause);
         let finding = Finding {
+            play: None,
             lock: 0,
             plan: plan.clone(),
             text: String::new(),

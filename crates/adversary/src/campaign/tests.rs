@@ -70,7 +70,15 @@ impl Player for Scripted {
                     let (fault, role) = (Fault::Steal, Role::Release);
                     events.push((
                         SECOND,
-                        Event::Fault { step: 0, lock: 0, fault, role, node: Some(0), key: key() },
+                        Event::Fault {
+                            step: 0,
+                            lock: 0,
+                            fault,
+                            role,
+                            node: Some(0),
+                            key: key(),
+                            request: None,
+                        },
                     ));
                     events.push((SECOND, Event::Rival { node: 0, key: key(), database: 0 }));
                     let after = (course != Course::DeletesRival).then_some(2);

@@ -96,7 +96,7 @@ fn set_and_deleted(log: &Log, is_named: impl Fn(&str) -> bool) -> Option<Logged>
     let (key, at) =
         overwritten.into_iter().find_map(|(key, deleted)| Some((key.to_owned(), deleted?)))?;
     let hazard = Hazard::Logged(Cause::Overwritten);
-    Some(Logged { hazard, key, at, count: 1, remedy: hazard.remedy() })
+    Some(Logged { hazard, key, at, count: 1, remedy: hazard.remedy(), is_assumed: false })
 }
 
 /// A log with only the writes to this key, for the timeline of a finding. The proxy does not read a key around a plain

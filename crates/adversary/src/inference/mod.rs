@@ -23,6 +23,7 @@ use crate::profile::{Lock, Profile, Source};
 use crate::results::allowance::allowed_at;
 use crate::{Allowance, Harness, ProgramKind, Role};
 use samples::measure;
+pub(crate) use work::repeated;
 
 /// What is known about the program, apart from its undisturbed runs.
 #[derive(Clone, Copy, Debug, Default)]

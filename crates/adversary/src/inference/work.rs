@@ -240,7 +240,7 @@ fn begins_with_lease<'t>(
 }
 
 /// The lines that repeat in each run, whatever the locks.
-pub(super) fn repeated(
+pub(crate) fn repeated(
     logs: &[Log],
     regex: Option<&str>,
     background: &BTreeSet<String>,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Access, Key, Micros};
+use super::{Access, Key, Micros, RequestId};
 use crate::Role;
 
 /// The name of all private servers.
@@ -15,6 +15,9 @@ pub(crate) const ENCRYPTED: &str = "(encrypted)";
 /// A request to Redis or to a server of `--via`, without its values. Logins and the like are none.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Call {
+    /// Finds the request again in another run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<RequestId>,
     /// `Redis`, or the variable of `--via`.
     pub server: String,
     /// What stays the same between runs, such as `GET order:*`, `COMMIT` or `(encrypted)`.

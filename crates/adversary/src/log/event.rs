@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Call, Key, Micros, Request, Scheduling};
+use super::{Call, Key, Micros, Request, RequestId, Scheduling};
 use crate::{Fault, Role};
 
 /// Something that was seen.
@@ -35,6 +35,9 @@ pub enum Event {
         /// `None` if the fault concerns the program.
         node: Option<usize>,
         key: Key,
+        /// The request that has met the fault.
+        #[serde(default)]
+        request: Option<RequestId>,
     },
     /// A rival has taken a lock.
     Rival { node: usize, key: Key, database: u32 },
@@ -106,6 +109,17 @@ impl Event {
 
     pub(crate) fn request(&self) -> Option<&Request> {
         if let Event::Request(request) = self { Some(request) } else { None }
+    }
+
+    /// The request that the event is about.
+    pub(crate) fn request_id(&self) -> Option<RequestId> {
+        if let Event::Fault { request, .. } = self {
+            *request
+        } else if let Some(Scheduling::Held(held)) = self.scheduling() {
+            held.call.id
+        } else {
+            self.request().and_then(|request| request.id).or_else(|| self.call()?.id)
+        }
     }
 
     pub(crate) fn call(&self) -> Option<&Call> {

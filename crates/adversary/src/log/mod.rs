@@ -4,6 +4,7 @@ mod access;
 pub(crate) mod by_copy;
 mod call;
 mod event;
+mod origin;
 mod query;
 pub(crate) mod quoting;
 mod request;
@@ -19,6 +20,7 @@ pub(crate) use call::{
 };
 pub use event::Deployment;
 pub(crate) use event::{Event, Resource};
+pub use origin::{Origin, RequestId};
 pub(crate) use query::{CopyLog, Events, calls};
 pub(crate) use request::{Effect, Hint, Request, Stored, tokens};
 pub(crate) use scheduling::{Admission, Held, HoldEnd, Scheduling, Until};
@@ -51,6 +53,9 @@ pub struct Log {
     pub end: End,
     /// What the lock history has found. Only in undisturbed runs.
     pub logged: Vec<Logged>,
+    /// The errors that the servers have answered. Only in undisturbed runs.
+    #[serde(default)]
+    pub errors: Vec<ErrorReply>,
     /// The keys that the lock history is sure are locks. Only in undisturbed runs.
     pub sure_locks: Vec<Key>,
     /// The texts of the scripts that the program has sent.
@@ -132,6 +137,15 @@ pub struct Standstill {
     pub shortest_ttl: Option<Micros>,
 }
 
+/// An error with which a server has answered requests of one kind.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ErrorReply {
+    /// The name of the command.
+    pub command: String,
+    pub error: String,
+    pub count: usize,
+}
+
 /// A finding of the lock history.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Logged {
@@ -142,6 +156,9 @@ pub struct Logged {
     /// With how many leases.
     pub count: u64,
     pub remedy: String,
+    /// Whether the finding rests on a guess, which its remedy names.
+    #[serde(default)]
+    pub is_assumed: bool,
 }
 
 impl Log {

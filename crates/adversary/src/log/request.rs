@@ -2,12 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Key, Micros, NEVER, Token};
+use super::{Key, Micros, NEVER, RequestId, Token};
 use crate::{Fault, Role};
 
 /// A request on one key, and what it did to it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Request {
+    /// Finds the request again in another run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<RequestId>,
     pub node: usize,
     pub key: Key,
     pub database: u32,

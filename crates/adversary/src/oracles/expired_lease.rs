@@ -4,8 +4,8 @@
 //!
 //! Reports list these hazards only if they are found.
 
-use leasehold_history::Cause;
 use leasehold_history::words::duration;
+use leasehold_history::{Cause, Comeback, Lateness};
 
 use super::futile_renewal::{FutileRenewal, why_futile};
 use super::{Oracle, Violation};
@@ -53,10 +53,60 @@ pub(crate) fn expired_leases(log: &Log, ledger: &Ledger) -> Vec<Violation> {
             let late = duration(back - lease.until);
             let text =
                 format!("a lease expired after {age}, and its holder came back {late} later");
-            violations.push(Violation::new(hazard, back, &lease.key, text));
+            let expired = ledger
+                .leases
+                .iter()
+                .filter(|other| other.lock == lease.lock && other.has_expired(log.until));
+            let remedy =
+                Lateness::advice(&Vec::from_iter(expired.map(|it| lateness(log, ledger, it))));
+            violations.push(Violation::new(hazard, back, &lease.key, text).advising(remedy));
         }
     }
     violations
+}
+
+/// Compares an expired lease with the others of its lock. Output alone shows no active client, since it may come from
+/// the very work that blocks an event loop.
+pub(super) fn lateness(log: &Log, ledger: &Ledger, lease: &Lease) -> Lateness {
+    let last_grant = lease.last_grant();
+    let ttl = lease.until - last_grant;
+    let back = return_after_expiry(log, lease);
+    let own_interval = mean_interval([lease]);
+    let on_key = || log.requests().filter(|(at, it)| it.key == lease.key && *at > lease.from);
+    let has_asked = on_key().any(|(at, it)| {
+        it.role() == Some(Role::Check) && (0..ttl / 2).contains(&(at - lease.until))
+    });
+    let first_denial = on_key().find(|(_, it)| it.is_denied()).map(|(at, _)| at);
+    let overdue = last_grant + own_interval.unwrap_or(0).max(ttl / 2);
+    let meanwhile = log.between(overdue, lease.until);
+    let has_sent = meanwhile.iter().any(|entry| entry.event.request().is_some());
+    let has_printed = meanwhile.iter().any(|entry| entry.event.line().is_some());
+    Lateness {
+        ttl,
+        silence: back.unwrap_or(log.until) - last_grant,
+        comeback: match back {
+            Some(_) if back != lease.let_go => Comeback::Renewal,
+            Some(_) if !has_asked => Comeback::Release,
+            Some(_) | None => Comeback::Other,
+        },
+        own_interval,
+        usual_interval: mean_interval(
+            ledger.leases.iter().filter(|other| other.lock == lease.lock),
+        ),
+        was_active: (has_sent || !has_printed).then_some(has_sent),
+        follows_denial: first_denial
+            .zip(own_interval)
+            .is_some_and(|(at, interval)| (at - last_grant).abs() < interval),
+    }
+}
+
+/// The mean time before each renewal of these leases.
+fn mean_interval<'a>(leases: impl IntoIterator<Item = &'a Lease>) -> Option<Micros> {
+    let sums = |(time, count), it: &Lease| {
+        (time + it.last_grant() - it.from, count + it.renewals.len() as Micros)
+    };
+    let (time, count): (Micros, Micros) = leases.into_iter().fold((0, 0), sums);
+    time.checked_div(count)
 }
 
 /// Whether this key is reported as `expires_despite_renewals`. That names the cause of its expiry, so a second finding

@@ -5,7 +5,7 @@
 //!
 //! Reports list these hazards only if they are found.
 
-use leasehold_history::Cause;
+use leasehold_history::{Cause, Severity};
 use leasehold_world::counted;
 
 use super::expired_lease::is_expiry_explained;
@@ -34,9 +34,10 @@ impl Oracle for History {
 }
 
 /// Turns a finding of the rules of `diagnose` into a violation, with the remedy that they give.
-fn violation(Logged { hazard, key, at, count, remedy }: &Logged) -> Violation {
+fn violation(Logged { hazard, key, at, count, remedy, is_assumed }: &Logged) -> Violation {
     let text = format!("{} of {key} in an undisturbed run", counted(*count, "lease"));
-    Violation { remedy: remedy.clone(), ..Violation::new(*hazard, *at, key, text) }
+    let severity = if *is_assumed { Severity::Warning } else { hazard.severity() };
+    Violation { remedy: remedy.clone(), severity, ..Violation::new(*hazard, *at, key, text) }
 }
 
 /// Judges a run by one finding of the rules of `diagnose` alone. That is for a lock which is set without a condition,
@@ -118,6 +119,7 @@ mod tests {
             at: 2 * SECOND,
             count: 1,
             remedy: String::new(),
+            is_assumed: false,
         });
         case.violated("0 acquire, 2500 exit 0", "1 lease of job");
         case.held("0 acquire, 500 renew futile, 2500 exit 0");

@@ -192,6 +192,7 @@ impl Judgement {
             let finding = Finding {
                 lock,
                 plan: run.play.plan.clone(),
+                play: (!run.play.plan.is_plain()).then(|| run.play.clone().into()),
                 timeline: timeline(run, at, &key, &text),
                 text,
                 remedy,

@@ -251,6 +251,7 @@ impl Script {
         let Step { fault, role, .. } = step;
         let key = || "job".to_owned();
         let mut events = vec![Event::Fault {
+            request: None,
             step: self.steps.len(),
             fault,
             role,

@@ -8,9 +8,12 @@
 
 use std::collections::BTreeSet;
 
+use leasehold_history::Lateness;
 use leasehold_history::words::duration;
 
 use super::availability::hazard_of_one_node;
+use super::expired_lease::lateness;
+use super::futile_renewal::why_futile;
 use super::hit::escaped_pause;
 use super::requirements::{Aim, Program, checkable};
 use super::{Basis, Oracle, Violation, left_out};
@@ -76,7 +79,9 @@ impl Oracle for WorkNeedsLease {
         let violation = |copy, work: &Unprotected| {
             let hazard = hazard_of(run, work, run.last_fault(copy, work.at))?;
             let basis = if work.kind == Lapse::Overruns { Basis::Plan } else { Basis::Work };
-            let remedy = (hazard == Hazard::TwoHolders).then(|| STOP_FIRST.to_owned());
+            let remedy = (hazard == Hazard::TwoHolders)
+                .then(|| STOP_FIRST.to_owned())
+                .or_else(|| cause_of_expiry(run, work));
             Some(Violation::new(hazard, work.at, &work.key, &work.text).advising(remedy).on(basis))
         };
         if let Some(copy) = run.alone() {
@@ -133,6 +138,15 @@ impl Oracle for WorkNeedsLease {
             "it had not {what} the lock after {patience}; if it does later, raise --patience"
         ))
     }
+}
+
+/// If work has outlasted a lease without any fault, although its lock is renewed: what has happened to the renewals.
+fn cause_of_expiry(run: &Run<'_>, work: &Unprotected) -> Option<String> {
+    let ledger = run.play.plan.is_plain().then(|| &run.first().ledger)?;
+    let lease = ledger.leases.iter().rfind(|it| it.key == work.key && it.has_expired(work.at))?;
+    let lateness = Some(lateness(run.log, ledger, lease))
+        .filter(|it| it.difference().is_some() && why_futile(run.log, lease).is_none())?;
+    Some(format!("{} End the work when the lease ends.", Lateness::advice(&[lateness])?))
 }
 
 /// Whether a hazard concerns a copy that never gets the lock, because it is denied or cannot reach the servers.

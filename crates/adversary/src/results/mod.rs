@@ -4,6 +4,7 @@ pub(crate) mod allowance;
 pub(crate) mod conclusion;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use leasehold_history::{LockFailure, Severity};
 use serde::Serialize;
@@ -11,7 +12,7 @@ use serde::Serialize;
 use crate::analysis::observed::{Experiment, Observed};
 use crate::log::{Deployment, End, Micros};
 use crate::profile::{Apart, Lock};
-use crate::{Cell, Disturbance, Hazard, Plan, Profile, Timeline};
+use crate::{Cell, Disturbance, FailedRun, Hazard, Plan, Play, Profile, Timeline};
 
 /// What a test says about a hazard. Of two verdicts for different locks, the earlier one stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -47,6 +48,8 @@ pub struct Finding {
     /// The index of the disturbed lock in the profile.
     pub lock: usize,
     pub plan: Plan,
+    /// What the run was to do, so that it can be [played again](crate::Order::repeating). `None` if it was undisturbed.
+    pub play: Option<Arc<Play>>,
     /// What was seen.
     pub text: String,
     pub timeline: Timeline,
@@ -288,8 +291,10 @@ pub struct Results {
     pub refusal: Option<Refusal>,
     /// The lines of the undisturbed run that tell most, after a refusal.
     pub output: Vec<String>,
-    /// The code of an error that a server has answered in a failed undisturbed run, and its known cause.
-    pub error_reply: Option<(String, LockFailure)>,
+    /// The code of an error that a server has answered in a failed undisturbed run, and its cause if that is known.
+    pub error_reply: Option<(String, Option<LockFailure>)>,
+    /// What has happened in that run.
+    pub failed_run: Option<FailedRun>,
     /// Whether runs took turns, because two at a time disturbed each other.
     pub runs_collide: bool,
     /// What the servers have pretended to be.

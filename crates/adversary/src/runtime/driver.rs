@@ -11,6 +11,7 @@ use tokio::task::spawn_local;
 
 use super::MAX_EVENTS;
 use super::node::Node;
+use super::origin::Questions;
 use super::parking::Parking;
 use crate::log::{End, Event, Events, Key, MS, Micros, NEVER, SECOND};
 use crate::scheduler::{Action, Control, Order, Outage, RunState, Scheduler, limits};
@@ -42,6 +43,7 @@ pub(super) struct Driver {
     /// The database and the name of each key of a logged call.
     pub(super) keys: RefCell<BTreeMap<Key, (u32, Vec<u8>)>>,
     pub(super) parking: RefCell<Parking>,
+    pub(super) questions: RefCell<Option<Questions>>,
     /// Whether nothing has happened since the last tick, and the scheduler's deadline is far. Nobody polls meanwhile.
     /// A run in real time never rests, because its ticks also measure the stalls of the machine.
     pub(super) is_resting: watch::Sender<bool>,

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use leasehold_history::monitor::{Item, Parser};
 use leasehold_history::words::key_name;
-use leasehold_history::{Cause, Event, History, Note, Options, Reply, Request, advice};
+use leasehold_history::{Assumption, Cause, Event, History, Note, Options, Reply, Request, advice};
 use leasehold_rig::proxy::resp;
 use redis::Value;
 use tokio::net::unix::OwnedWriteHalf;
@@ -94,12 +94,16 @@ impl Monitor {
         let possible = report.possible_findings.iter().filter(|it| it.cause == Cause::Overwritten);
         let logged = report.findings.iter().chain(possible).filter_map(|finding| {
             let last = finding.examples.first()?.evidence.last()?;
+            // Nothing keeps an undisturbed program from any server, so one that uses a single server means to.
+            let guess = finding.assumption().filter(|it| *it != Assumption::IndependentServers);
             Some(Logged {
                 hazard: finding.cause.name().parse().ok()?,
                 key: key_name(&finding.key, finding.database),
                 at: last.mark.at - self.epoch + 1_000,
                 count: finding.count,
-                remedy: advice(finding.cause, &[finding]),
+                remedy: guess.map_or(String::new(), |it| format!("{} ", it.words()))
+                    + &advice(finding.cause, &[finding]),
+                is_assumed: guess.is_some(),
             })
         });
         let sure = report.keys.iter().filter(|key| key.is_confirmed);

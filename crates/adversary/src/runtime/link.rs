@@ -22,8 +22,10 @@ use tokio::task::{JoinHandle, coop, spawn_local};
 
 use super::cron;
 use super::node::{Upstream, error_code};
+use super::origin::{Asked, Ports, before_reply};
 use super::proxy::Proxy;
 use super::request::{Received, script_signature};
+use crate::guesses::template::mask;
 use crate::log::{Call, Event, MS, Micros, Request};
 use crate::scheduler::{Decision, Outage, Point};
 use inbox::Inbox;
@@ -46,6 +48,9 @@ struct Link {
     /// When the latest request was sent, if it may block.
     blocked_since: Option<Micros>,
     has_quit: bool,
+    ports: Ports,
+    /// Whether the present request had arrived before the one before it was taken up, as in a pipeline.
+    was_queued: bool,
 }
 
 /// The keys of a request.
@@ -65,6 +70,7 @@ pub(super) async fn serve(proxy: Rc<Proxy>, node: usize, id: u32, client: TcpStr
     let recall = Recall::prepare(&proxy, node, &mut upstream).await;
     // Without it, small messages would wait for each other.
     let _ = client.set_nodelay(true);
+    let ports = Ports::of(&client);
     let (reader, writer) = client.into_split();
     let inbox = Rc::new(Inbox::default());
     let reading = spawn_local(inbox::read(Rc::clone(&proxy), Rc::clone(&inbox), reader));
@@ -72,8 +78,18 @@ pub(super) async fn serve(proxy: Rc<Proxy>, node: usize, id: u32, client: TcpStr
     let recalling = recall.map(|recall| spawn_local(recall.follow_suspension(Rc::clone(&wire))));
     let outages = proxy.watch_outages(node);
     proxy.wires.borrow_mut().insert(id, Rc::downgrade(&wire));
-    let mut link =
-        Link { proxy, node, id, inbox, wire, outages, blocked_since: None, has_quit: false };
+    let mut link = Link {
+        proxy,
+        node,
+        id,
+        inbox,
+        wire,
+        outages,
+        blocked_since: None,
+        has_quit: false,
+        ports,
+        was_queued: false,
+    };
     // An error is the end of the connection, which is all that the client learns.
     let _ = link.serve().await;
     link.proxy.update(|scheduler, _, copy| scheduler.disconnected(copy, id));
@@ -91,7 +107,9 @@ impl Link {
             let next = self.inbox.queue.borrow_mut().pop_front();
             if let Some(received) = next {
                 self.has_quit |= received.verb == "QUIT";
+                let has_queue = !self.inbox.queue.borrow().is_empty();
                 self.handle(received).await?;
+                self.was_queued = has_queue;
                 coop::consume_budget().await;
             } else if self.inbox.is_closed.get() {
                 return Ok(());
@@ -172,12 +190,14 @@ impl Link {
             proxy.read_output();
             subjects.call = self.call(&received, &subjects).await?.map(Box::new);
         }
+        let asked = self.identify(&received, &mut subjects).await;
         let decision = self.ask(Point::Arrival, &received, &mut subjects, &[]).await?;
         if let Some(call) = &subjects.call {
             proxy.record(Event::Call(call.clone()));
         }
         let needs_probes = self.needs_probes(&received, &mut subjects);
         if !needs_probes && decision != Decision::Intercept {
+            before_reply(asked).await;
             self.pass(&received, subjects).await?;
             self.blocked_since = blocks.then(|| proxy.now());
             return Ok(());
@@ -187,11 +207,34 @@ impl Link {
         self.wire.hold();
         if decision == Decision::Intercept {
             // Boxed, so that the future of an ordinary request stays small.
-            return Box::pin(self.intercept(&received, subjects, needs_probes)).await;
+            return Box::pin(self.intercept(&received, subjects, needs_probes, asked)).await;
         }
         let recorded = self.observe(&received, subjects).await?;
+        before_reply(asked).await;
         self.answer(&recorded);
         Ok(())
+    }
+
+    /// Gives a request its ID if a timeline may show it, and keeps it waiting if its origin is wanted.
+    async fn identify(&self, received: &Received, subjects: &mut Subjects) -> Option<Asked> {
+        let part = subjects.requests.iter().find_map(|request| request.part);
+        let is_logged =
+            part.is_some() || subjects.call.is_some() || self.proxy.profile.borrow().is_none();
+        let key =
+            is_logged.then(|| subjects.requests.first().map(|request| mask(&request.key, '*')))?;
+        let id = self.proxy.next_id((
+            self.node,
+            part.map(|(_, role)| role.text()),
+            &received.signature,
+            key,
+        ));
+        subjects.requests.iter_mut().for_each(|request| request.id = Some(id));
+        subjects.call.iter_mut().for_each(|call| call.id = Some(id));
+        let is_first = !self.was_queued || received.verb == "EXEC";
+        let inbox = Rc::clone(&self.inbox);
+        self.proxy
+            .ask_for_origin(id, self.ports, move || is_first && inbox.queue.borrow().is_empty())
+            .await
     }
 
     /// Records and sends a request that concerns no lock.

@@ -7,6 +7,7 @@ mod handle;
 mod history;
 mod link;
 mod node;
+mod origin;
 mod parking;
 mod permanence;
 mod proxy;
@@ -40,6 +41,7 @@ pub(crate) use driver::{ANALYSIS_INTERVAL, TICK, note_stall};
 pub use handle::{CopyHandle, Endpoints};
 use history::Monitor;
 use node::{Node, Upstream};
+pub use origin::{Ports, Question};
 use proxy::{Proxy, Seen, listen};
 use request::script_signature;
 use tap::Tap;
@@ -109,6 +111,7 @@ impl Runtime {
             nodes: Rc::new(nodes),
             keys: RefCell::default(),
             parking: RefCell::default(),
+            questions: RefCell::default(),
             is_resting: watch::Sender::new(false),
         });
         let tap = if order.keeps_traffic { Tap::new(servers.count) } else { Tap::default() };
@@ -270,6 +273,7 @@ impl Runtime {
             shorten(&mut entries);
         }
         let scripts = proxy.seen.borrow().scripts.values().cloned().collect();
+        let errors = std::mem::take(&mut proxy.seen.borrow_mut().errors);
         let history = proxy.monitor.take().map(|monitor| monitor.finish(until));
         let has_crash = entries
             .iter()
@@ -282,6 +286,7 @@ impl Runtime {
             until,
             end,
             scripts,
+            errors,
             traffic,
             has_expired_keys,
             standstill,

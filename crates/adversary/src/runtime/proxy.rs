@@ -8,6 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::{Rc, Weak};
 
 use leasehold_rig::RigError;
+use redis::Value;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::task::spawn_local;
@@ -21,10 +22,12 @@ use super::tokens::Tokens;
 use super::{link, system};
 use crate::Order;
 use crate::guesses::thresholds::DEADLINE_SECONDS;
-use crate::log::{Event, Key, MS, Micros, NEVER, Request, Stored};
+use crate::log::{ErrorReply, Event, Key, MS, Micros, NEVER, Request, Stored};
 use crate::profile::Profile;
 use crate::scheduler::{CopyState, Outage, RunState, Scheduler};
 
+/// So many different errors of a run are kept: the latest.
+const MAX_ERRORS: usize = 20;
 const BACKLOG: u32 = 1_024;
 /// The connections to its port count from here, so that they differ from the others of their server.
 const SECOND_SENTINEL: u32 = 1 << 27;
@@ -63,6 +66,33 @@ pub(super) struct Seen {
     /// The texts of scripts, by their signatures.
     pub(super) scripts: BTreeMap<String, Vec<u8>>,
     pub(super) verbs: BTreeMap<String, Verb>,
+    /// The number of the latest request of each [kind](crate::RequestId).
+    pub(super) counts: BTreeMap<u64, u32>,
+    pub(super) errors: Vec<ErrorReply>,
+}
+
+impl Seen {
+    /// Counts the errors in the reply to a command. That of `EXEC` has a reply for each command of its transaction.
+    pub(super) fn note_errors(&mut self, command: &str, reply: &Value) {
+        let replies =
+            if let Value::Array(replies) = reply { replies } else { std::slice::from_ref(reply) };
+        for reply in replies {
+            let Value::ServerError(error) = reply else { continue };
+            // The arguments that a server quotes may be secret.
+            let details = error
+                .details()
+                .and_then(|text| text.split(", with args").next())
+                .unwrap_or_default();
+            let error = format!("{} {details:.300}", error.code());
+            let same = self.errors.iter_mut().find(|it| it.command == command && it.error == error);
+            if let Some(same) = same {
+                same.count += 1;
+            } else {
+                self.errors.drain(..usize::from(self.errors.len() == MAX_ERRORS));
+                self.errors.push(ErrorReply { command: format!("{command:.40}"), error, count: 1 });
+            }
+        }
+    }
 }
 
 impl Proxy {

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::log::{End, MS, Micros};
 use crate::profile::play::Play;
-use crate::{Harness, Schedule};
+use crate::{Finding, Harness, Schedule};
 pub(crate) use message::{Decision, Message, Point, Rival, Tampering};
 pub use state::Control;
 pub(crate) use state::{Action, CopyState, Exit, Outage, RunState};
@@ -78,6 +78,21 @@ pub struct Order {
 }
 
 impl Order {
+    /// The order for another run like that of a finding, given this one for an undisturbed run and the test's time limit.
+    pub fn repeating(&self, finding: &Finding, timeout: Micros) -> Order {
+        let play = finding.play.as_deref().cloned();
+        let has_own_instances =
+            play.as_ref().is_some_and(|play| play.profile.harness.has_own_instances());
+        Order {
+            play,
+            timeout: timeout + self.length.unwrap_or(0),
+            keeps_traffic: false,
+            harness: self.harness.with_own_instances(has_own_instances),
+            is_first: false,
+            ..self.clone()
+        }
+    }
+
     /// How many copies of the program take part in the run.
     pub fn copies(&self) -> usize {
         self.play.as_ref().map_or(1, |play| play.plan.others + 1)

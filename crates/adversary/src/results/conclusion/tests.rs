@@ -7,6 +7,7 @@ use Headline::{Failed, Inconclusive, Interrupted, NothingChecked, PartlyChecked,
 
 fn seen(hazard: Hazard, count: usize) -> (Hazard, Outcome) {
     let finding = Finding {
+        play: None,
         lock: 0,
         plan: Plan::default(),
         text: String::new(),

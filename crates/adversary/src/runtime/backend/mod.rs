@@ -22,6 +22,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_local;
 
 use super::driver::TICK;
+use super::origin::{Ports, before_reply};
 use super::proxy::Proxy;
 use crate::log::{Access, Answer, Call, Entry, Event, MS, Micros};
 use crate::scheduler::{Decision, Message, Point};
@@ -195,8 +196,18 @@ impl Connection {
     ) -> io::Result<()> {
         self.proxy.read_output();
         let (server, connection) = (self.backend.variable.clone(), self.id);
-        let call =
-            Call { server, label, access, connection, answer: Answer::Pending, ..Call::default() };
+        let id = self.proxy.next_id((&server, &label));
+        // A connection to a database serves one caller at a time.
+        let asked = self.proxy.ask_for_origin(id, Ports::of(client.as_ref()), || true).await;
+        let call = Call {
+            id: Some(id),
+            server,
+            label,
+            access,
+            connection,
+            answer: Answer::Pending,
+            ..Call::default()
+        };
         // Reading on shows whether the client gives up.
         let has_hung_up = || {
             bytes.reserve(CHUNK);
@@ -209,6 +220,7 @@ impl Connection {
         if self.ask(Point::Arrival, &call, has_hung_up).await? == Decision::Intercept {
             self.intercepted.set(Some(call.clone()));
         }
+        before_reply(asked).await;
         self.pending.borrow_mut().push(self.proxy.record(Event::Call(Box::new(call))));
         Ok(())
     }

@@ -7,6 +7,7 @@ use redis::Value;
 use super::{Link, Subjects};
 use crate::log::{Event, Request};
 use crate::runtime::driver::TICK;
+use crate::runtime::origin::{Asked, before_reply};
 use crate::runtime::request::Received;
 use crate::scheduler::{Decision, Message, Point, Tampering};
 
@@ -76,6 +77,7 @@ impl Link {
         received: &Received,
         mut subjects: Subjects,
         needs_probes: bool,
+        asked: Option<Asked>,
     ) -> io::Result<()> {
         let decision = self.ask(Point::Sending, received, &mut subjects, &[]).await?;
         let mut brief_rival = None;
@@ -100,6 +102,7 @@ impl Link {
             self.remove_rival(&subjects.names[position], &subjects.requests[position]).await?;
         }
         self.ask(Point::Reply, received, &mut subjects, &recorded).await?;
+        before_reply(asked).await;
         self.answer(&recorded);
         Ok(())
     }

@@ -26,8 +26,7 @@ pub(in crate::runtime) struct Wire {
     link: u32,
     server: Rc<Outlet>,
     client: Rc<Outlet>,
-    /// With the number of each request in the tap.
-    pairing: RefCell<Pairing<(Handling, Option<usize>)>>,
+    pairing: RefCell<Pairing<Pending>>,
     /// What the client is not to see yet.
     held: RefCell<Option<Vec<u8>>>,
     /// See [`Handling::Keep`].
@@ -39,6 +38,15 @@ pub(in crate::runtime) struct Wire {
     is_recalled: Cell<bool>,
     /// Signals that the connection has become idle, or has ended.
     pub(super) changed: Notify,
+}
+
+/// A request that the server has not answered yet.
+struct Pending {
+    handling: Handling,
+    /// The number of the request in the tap.
+    number: Option<usize>,
+    /// The name of its command, while the program is learned.
+    verb: Option<String>,
 }
 
 /// What becomes of a reply.
@@ -126,7 +134,11 @@ impl Wire {
     pub(super) async fn refuse(&self, received: &Received, error: &'static [u8]) -> io::Result<()> {
         let tap = &self.proxy.tap;
         tap.replied(tap.sends(self.node, self.link, received), error, true);
-        self.write(b"DISCARD\r\n", Kind::Plain, Handling::Replace(error), None);
+        self.write(
+            b"DISCARD\r\n",
+            Kind::Plain,
+            Pending { handling: Handling::Replace(error), number: None, verb: None },
+        );
         self.release();
         self.await_idle().await
     }
@@ -172,12 +184,13 @@ impl Wire {
 
     fn send(&self, received: &Received, handling: Handling) {
         let number = self.proxy.tap.sends(self.node, self.link, received);
-        self.write(&received.bytes, received.kind, handling, number);
+        let verb = self.proxy.profile.borrow().is_none().then(|| received.verb.clone());
+        self.write(&received.bytes, received.kind, Pending { handling, number, verb });
     }
 
-    fn write(&self, bytes: &[u8], kind: Kind, handling: Handling, number: Option<usize>) {
+    fn write(&self, bytes: &[u8], kind: Kind, pending: Pending) {
         let pairing = &mut *self.pairing.borrow_mut();
-        pairing.sent(kind, (handling, number));
+        pairing.sent(kind, pending);
         while pairing.take_unanswered().is_some() {}
         if !self.proxy.driver.suspensions.is_empty() {
             bytes.clone_into(&mut self.latest.borrow_mut());
@@ -205,7 +218,7 @@ impl Wire {
         let pairing = &mut *self.pairing.borrow_mut();
         let received = pairing.received(&value);
         while pairing.take_unanswered().is_some() {}
-        let pairing::Received::Reply((handling, number)) = received else {
+        let pairing::Received::Reply(Pending { handling, number, verb }) = received else {
             // A silent server tells nobody that a key has expired.
             if self.proxy.outage(self.node) != Some(Outage::Silent { publishes: false }) {
                 self.deliver(bytes);
@@ -213,6 +226,7 @@ impl Wire {
             return;
         };
         self.proxy.tap.replied(number, bytes, false);
+        verb.inspect(|verb| self.proxy.seen.borrow_mut().note_errors(verb, &value));
         match handling {
             Handling::Pass(recorded) => {
                 self.proxy.amend(&recorded, |request| {

@@ -113,7 +113,15 @@ impl Faults {
         let lock = self.play.lock;
         run.record(
             copy,
-            Event::Fault { step: index, lock, fault, role, node: Some(node), key: key.clone() },
+            Event::Fault {
+                step: index,
+                lock,
+                fault,
+                role,
+                node: Some(node),
+                key: key.clone(),
+                request: message.requests.first().and_then(|request| request.id),
+            },
         );
         self.copies[copy].rival_waits |= step.lets_rival_in();
         if fault == Fault::Delay {

@@ -52,7 +52,15 @@ impl Faults {
         let lock = self.play.lock;
         run.record(
             copy,
-            Event::Fault { step: index, lock, fault, role, node: None, key: key.clone() },
+            Event::Fault {
+                step: index,
+                lock,
+                fault,
+                role,
+                node: None,
+                key: key.clone(),
+                request: None,
+            },
         );
         if fault.pauses() {
             run.control(copy, Control::Stop);

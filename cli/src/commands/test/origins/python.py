@@ -1,0 +1,147 @@
+"""Tells which line of the user's code has sent a request. `inquiry.rs` reads the notes.
+
+A thread that waits for its reply is looked at when `test` asks. A task of asyncio has no
+thread of its own, so its writes are noted as they happen.
+"""
+
+from __future__ import annotations
+
+import _thread
+import asyncio
+import contextlib
+import contextvars
+import functools
+import glob
+import importlib.machinery
+import importlib.util
+import os
+import site
+import socket
+import sys
+import threading
+from types import FrameType
+from typing import Any, Callable
+
+FOLDER = os.path.dirname(os.path.realpath(__file__))
+STANDARD = os.path.dirname(os.__file__) + "/"
+# The own frame that has created the present task, and the instruction that it was at.
+creator: contextvars.ContextVar[tuple[FrameType, int] | None]
+creator = contextvars.ContextVar("creator", default=None)
+
+
+@functools.lru_cache(None)
+def installed(root: str) -> set[str]:
+    """The files that `pip install --target` has put into a directory."""
+    files: set[str] = set()
+    for record in glob.glob(glob.escape(root) + "/*.dist-info/RECORD"):
+        with open(record, errors="replace") as lines:
+            files.update(f"{root}/{line.split(',')[0]}" for line in lines)
+    return files
+
+
+@functools.lru_cache(None)
+def is_own(name: str) -> bool:
+    file = os.path.abspath(name)
+    if "-packages/" in file or file.startswith(STANDARD) or name == __file__:
+        return False
+    roots = [root for root in map(os.path.abspath, sys.path) if file.startswith(root)]
+    is_installed = any(file in installed(root) for root in roots)
+    # The start script of a package, such as bin/celery, has no extension.
+    return file.endswith(".py") and os.path.isfile(file) and not is_installed
+
+
+def own_frame(frame: FrameType | None, last: FrameType | None = None) -> FrameType | None:
+    while frame and not is_own(frame.f_code.co_filename):
+        frame = None if frame is last else frame.f_back
+    return frame
+
+
+def caller_of_task() -> FrameType | None:
+    """The own frame in the present task, or one that has not gone on since it began it."""
+    task = asyncio.current_task()
+    first = getattr(task.get_coro(), "cr_frame", None) if task else None
+    if not first:
+        return None
+    frame, instruction = creator.get() or (None, 0)
+    # A frame that is suspended is one instruction away from that of its `await`.
+    is_waiting = frame and abs(frame.f_lasti - instruction) <= 4
+    return own_frame(sys._getframe(), first) or (frame if is_waiting else None)
+
+
+def note(subject: str, frame: FrameType | None, is_background: bool) -> None:
+    origin = "library" if is_background else ""
+    if frame:
+        origin = f"{os.path.abspath(frame.f_code.co_filename)}:{frame.f_lineno}"
+    with open(f"{FOLDER}/{os.getpid()}.notes", "a", errors="replace") as notes:
+        notes.write(f"{subject}\t{origin}\n")
+
+
+def note_writes(kind: type, name: str, address_of: Callable[[Any], Any]) -> None:
+    write = getattr(kind, name)
+
+    def noting(self: Any, *values: Any, **options: Any) -> Any:
+        with contextlib.suppress(Exception):
+            note(f"port {address_of(self)[1]}", caller_of_task(), bool(creator.get()))
+        return write(self, *values, **options)
+
+    setattr(kind, name, noting)
+
+
+def note_creators(kind: type, name: str) -> None:
+    create = getattr(kind, name)
+
+    def noting(*values: Any, **options: Any) -> Any:
+        context = contextvars.copy_context()
+        with contextlib.suppress(RuntimeError):
+            if frame := caller_of_task():
+                context.run(creator.set, (frame, frame.f_lasti))
+        return context.run(create, *values, **options)
+
+    setattr(kind, name, noting)
+
+
+def answer(questions: int, main: int) -> None:
+    while subject := os.read(questions, 100).decode():
+        threads = {thread.native_id: thread.ident for thread in threading.enumerate()}
+        threads[os.getpid()] = main
+        frame = sys._current_frames().get(threads.get(int(subject.split()[1])) or 0)
+        note(subject, own_frame(frame), bool(frame))
+
+
+def listen(start: Callable[..., int] = _thread.start_new_thread) -> None:
+    with contextlib.suppress(OSError):
+        pipe = f"{FOLDER}/{os.getpid()}.questions"
+        with contextlib.suppress(FileExistsError):
+            os.mkfifo(pipe)
+        start(answer, (os.open(pipe, os.O_RDWR), _thread.get_ident()))
+        note("", None, False)
+
+
+def restore_user_site() -> None:
+    """Puts the user's own site directory where ours has taken its place."""
+    ours = site.getusersitepackages()
+    base = os.environ.get("LEASEHOLD_USER_BASE") or os.path.expanduser("~/.local")
+    if ours in sys.path:
+        theirs = ours.replace(site.getuserbase(), base)
+        sys.path[sys.path.index(ours)] = theirs
+        site.addsitedir(theirs)
+
+
+def load_hidden_module() -> None:
+    """Runs the user's own `sitecustomize` or `usercustomize`, which this file hides."""
+    path = [it for it in sys.path if not os.path.realpath(it).startswith(FOLDER)]
+    spec = importlib.machinery.PathFinder.find_spec(__name__, path)
+    if spec and spec.loader:
+        sys.modules[__name__] = importlib.util.module_from_spec(spec)
+        spec.loader.exec_module(sys.modules[__name__])
+
+
+listen()
+os.register_at_fork(after_in_child=listen)
+for method in "send", "sendall", "sendmsg":
+    note_writes(socket.socket, method, socket.socket.getsockname)
+for method in "write", "writelines":
+    note_writes(asyncio.StreamWriter, method, lambda it: it.get_extra_info("sockname"))
+note_creators(asyncio.BaseEventLoop, "create_task")
+restore_user_site()
+load_hidden_module()

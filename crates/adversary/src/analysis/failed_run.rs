@@ -1,0 +1,88 @@
+//! What has happened in an undisturbed run that has failed.
+
+use leasehold_world::counted;
+
+use super::activity::Activity;
+use super::timeline::{Moment, MomentKind, Timeline, condensed, describe};
+use crate::guesses::thresholds::OUTPUT_LAG;
+use crate::log::quoting::{masked, shortened};
+use crate::log::{ErrorReply, Event, Events, Log, Micros, Request};
+use crate::profile::Profile;
+use crate::profile::work::{Recogniser, Work, quoted};
+
+/// The evidence that comes with the refusal of a command that fails by itself.
+#[derive(Clone, Debug)]
+pub struct FailedRun {
+    /// The requests on locks, and the steps of work. Times count from the start of the run.
+    pub timeline: Timeline,
+    pub errors: Vec<ErrorReply>,
+    /// A sentence about the steps that no lease has covered, if there are any.
+    pub unprotected: Option<String>,
+}
+
+impl FailedRun {
+    /// `work` must not have been learned from the leases, since the steps without one matter here.
+    pub(crate) fn new(profile: &Profile, work: &Work, log: &Log) -> FailedRun {
+        let leases = Activity::new(profile, log.of_copy(0)).ledger.leases;
+        let moment = |at, text: String| Moment::new(at, MomentKind::Program, text);
+        let requests =
+            log.requests().filter_map(|(at, it)| Some((moment(at, text_of(it)?), Some(it.node))));
+        let mut moments = Vec::from_iter(requests);
+
+        // A program without any such request may have a lock that we cannot see.
+        let recogniser = Recogniser::new(work);
+        let steps = log
+            .events()
+            .filter(|(_, event)| !moments.is_empty() && recogniser.step(event).is_some());
+        let steps = Vec::from_iter(steps);
+        let is_covered = |(at, _): &(Micros, &Event)| {
+            leases.iter().any(|it| (it.from..=it.until + OUTPUT_LAG).contains(at))
+        };
+        for streak in steps.chunk_by(|one, next| is_covered(one) == is_covered(next)) {
+            let lease = if is_covered(&streak[0]) { "with" } else { "WITHOUT" };
+            let text = format!(
+                "{} {lease} a lease: {}",
+                counted(streak.len(), "step"),
+                quoted(streak[0].1)
+            );
+            moments.push((moment(streak[0].0, text), None));
+        }
+        let expired = leases.iter().filter(|lease| lease.has_expired(log.until));
+        moments
+            .extend(expired.map(|lease| (moment(lease.until, "its lease ends".to_owned()), None)));
+
+        let uncovered = Vec::from_iter(steps.iter().filter(|step| !is_covered(step)));
+        FailedRun {
+            timeline: Timeline { moments: condensed(profile, moments), ..Timeline::default() },
+            errors: log
+                .errors
+                .iter()
+                .map(|it| ErrorReply { error: masked(&it.error), ..it.clone() })
+                .collect(),
+            unprotected: uncovered.first().map(|(_, event)| {
+                let all = counted(steps.len(), "step");
+                format!(
+                    "{} of its {all} came without the lock, such as {}",
+                    uncovered.len(),
+                    quoted(event)
+                )
+            }),
+        }
+    }
+}
+
+/// The words for a request on a lock. If all attempts have failed, no lock is known, so any conditional write that has
+/// left no key is shown too.
+fn text_of(request: &Request) -> Option<String> {
+    let key = shortened(&request.key);
+    if request.role().is_some() {
+        return Some(describe(request).replacen("the lock", &key, 1));
+    }
+    let outcome = request
+        .error
+        .as_ref()
+        .map_or("stores nothing".to_owned(), |code| format!("gets the error {code}"));
+    let has_failed = request.error.is_some() || request.before.is_none() && request.after.is_none();
+    (request.is_conditional && request.position == 0 && has_failed)
+        .then(|| format!("{:.14} on {key} {outcome}", request.signature))
+}
