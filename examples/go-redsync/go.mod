@@ -1,15 +1,14 @@
 module leasehold/examples/go-redsync
 
-go 1.24.9
+go 1.26.0
 
 require (
-	github.com/go-redsync/redsync/v4 v4.16.0
-	github.com/redis/go-redis/v9 v9.17.3
+	github.com/go-redsync/redsync/v4 v4.18.1
+	github.com/redis/go-redis/v9 v9.24.1
 )
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
-	github.com/dgryski/go-rendezvous v0.0.0-20200823014737-9f7001d12a5f // indirect
-	github.com/hashicorp/errwrap v1.1.0 // indirect
-	github.com/hashicorp/go-multierror v1.1.1 // indirect
+	go.uber.org/atomic v1.12.0 // indirect
+	golang.org/x/sys v0.50.0 // indirect
 )

@@ -85,6 +85,8 @@ mod test_keys;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_logs;
 #[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_origins;
+#[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_other_servers;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_project;

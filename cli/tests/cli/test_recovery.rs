@@ -89,3 +89,30 @@ fn a_rival_has_a_token_in_place_of_a_placeholder() {
         tested.json
     );
 }
+
+#[test]
+fn a_failed_run_is_shown_with_each_error_but_no_argument() {
+    let job = "ask LOGIN hunter2; ask SELECT 99; for _ in 1 2 3; do ask SET lock:a $token NX PX ''; done; exit 1";
+    let refusal = Tested::script(&[], job).json["refusal"].to_string();
+    for part in [
+        "unknown command",
+        "out of range",
+        "not an integer",
+        "SET NX on lock:a gets the error ERR, 3 times",
+    ] {
+        assert!(refusal.contains(part) && !refusal.contains("hunter2"), "{refusal}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_failed_run_is_told_of_its_steps_without_a_lease() {
+    let outside = Tested::script(&[], "work; take lock:a; release lock:a; exit 1");
+    assert!(outside.summary().contains("steps came without the lock"), "{}", outside.summary());
+    let inside = Tested::script(
+        &[],
+        "ask SET lock:a $token NX PX 90000; work; sleep 1; release lock:a; exit 1",
+    );
+    assert!(inside.json["refusal"]["timeline"].to_string().contains("10 steps with a lease"));
+    assert!(!inside.summary().contains("without the lock"), "{}", inside.summary());
+}

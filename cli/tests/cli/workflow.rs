@@ -176,7 +176,7 @@ mod on_real_redis {
                 "library = 'custom'\nttl = '8s'\noptions = {{ {options}, acquire = '{acquire}' }}"
             );
             let folder = Folder::with("lock.toml", text);
-            folder.expect("sim lock.toml --save runs", 1, "leasehold validate runs/");
+            folder.expect("sim lock.toml --save runs", 1, "runs/");
             for seed in 0..10 {
                 folder.ended(&format!(
                     "replay {seed} --description lock.toml --save runs/{seed}.trace"

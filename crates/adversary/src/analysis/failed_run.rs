@@ -1,5 +1,7 @@
 //! What has happened in an undisturbed run that has failed.
 
+use std::collections::BTreeSet;
+
 use leasehold_world::counted;
 
 use super::activity::Activity;
@@ -21,12 +23,16 @@ pub struct FailedRun {
 }
 
 impl FailedRun {
-    /// `work` must not have been learned from the leases, since the steps without one matter here.
-    pub(crate) fn new(profile: &Profile, work: &Work, log: &Log) -> FailedRun {
+    /// `work` must not have been learned from the leases, since the steps without one matter here. `log` has the
+    /// roles of the requests on locks, and only the `whole` one has the other requests.
+    pub(crate) fn new(profile: &Profile, work: &Work, whole: &Log, log: &Log) -> FailedRun {
         let leases = Activity::new(profile, log.of_copy(0)).ledger.leases;
         let moment = |at, text: String| Moment::new(at, MomentKind::Program, text);
+        let locks = BTreeSet::from_iter(log.requests().map(|(_, it)| &it.key));
         let requests =
-            log.requests().filter_map(|(at, it)| Some((moment(at, text_of(it)?), Some(it.node))));
+            log.requests().chain(whole.requests().filter(|(_, it)| !locks.contains(&it.key)));
+        let requests =
+            requests.filter_map(|(at, it)| Some((moment(at, text_of(it)?), Some(it.node))));
         let mut moments = Vec::from_iter(requests);
 
         // A program without any such request may have a lock that we cannot see.
@@ -54,7 +60,7 @@ impl FailedRun {
         let uncovered = Vec::from_iter(steps.iter().filter(|step| !is_covered(step)));
         FailedRun {
             timeline: Timeline { moments: condensed(profile, moments), ..Timeline::default() },
-            errors: log
+            errors: whole
                 .errors
                 .iter()
                 .map(|it| ErrorReply { error: masked(&it.error), ..it.clone() })
@@ -71,18 +77,16 @@ impl FailedRun {
     }
 }
 
-/// The words for a request on a lock. If all attempts have failed, no lock is known, so any conditional write that has
-/// left no key is shown too.
+/// The words for a request on a lock. If all attempts have failed, no lock is known, so any conditional write with an
+/// error is shown too, apart from the `NOSCRIPT` with which most clients begin.
 fn text_of(request: &Request) -> Option<String> {
     let key = shortened(&request.key);
     if request.role().is_some() {
         return Some(describe(request).replacen("the lock", &key, 1));
     }
-    let outcome = request
+    let code = request
         .error
         .as_ref()
-        .map_or("stores nothing".to_owned(), |code| format!("gets the error {code}"));
-    let has_failed = request.error.is_some() || request.before.is_none() && request.after.is_none();
-    (request.is_conditional && request.position == 0 && has_failed)
-        .then(|| format!("{:.14} on {key} {outcome}", request.signature))
+        .filter(|code| request.is_conditional && request.position == 0 && *code != "NOSCRIPT")?;
+    Some(format!("{:.14} on {key} gets the error {code}", request.signature))
 }

@@ -86,7 +86,7 @@ pub(super) fn failed_run(
         None => repeated(std::slice::from_ref(log), None, &BTreeSet::new())
             .unwrap_or_else(|| profile.work.clone()),
     };
-    Some(FailedRun::new(profile, &work, &with_roles(profile, log)))
+    Some(FailedRun::new(profile, &work, log, &with_roles(profile, log)))
 }
 
 #[cfg(test)]

@@ -141,4 +141,21 @@ mod tests {
         case.held("0 acquire, 1900 release, 2500 exit 0");
         case.missed("0 acquire, 2400 stall, 2500 release");
     }
+
+    #[test]
+    fn the_remedy_says_what_has_happened_to_the_renewals() {
+        let case = Case::new(Hazard::Logged(Cause::ExpiredNobodyHolds));
+        for (log, remedy) in [
+            ("0 acquire, 2500 release", "A TTL of 2.6s would have sufficed"),
+            ("0 acquire, 2010 release", "nothing shows how long"),
+            (
+                "0 acquire, 500 renew, 600 release, 700 acquire, 3500 release",
+                "never renewed, while others were every 500ms",
+            ),
+            ("0 acquire, 500 renew, 1000 renew, 4000 renew", "fell silent"),
+            ("0 acquire, 500 renew, 1000 renew, 1100..3900 work, 4000 release", "they stopped"),
+        ] {
+            case.violated(log, remedy);
+        }
+    }
 }

@@ -47,9 +47,11 @@ pub(super) async fn origin(inquiry: &Inquiry, sender: &Sender) -> Option<Origin>
 /// Follows the goroutine that waits for the socket with this tag, and the library calls that have started it and wait.
 fn origin_in(stacks: &str, tag: u64) -> Option<Origin> {
     let all = Vec::from_iter(stacks.split("\ngoroutine ").skip(1).filter_map(Goroutine::parse));
-    // Since Go 1.21, a counter follows the address.
+    // A counter follows the address in the tag. Its width differs between versions of Go.
     let waits = |call: &str| {
-        [tag, tag >> 16].iter().any(|address| call.starts_with(&format!("{WAIT}{address:#x},")))
+        let address =
+            call.strip_prefix(WAIT).and_then(|arguments| hex(arguments.split(',').next()?));
+        (0..=20).any(|bits| Some(tag >> bits) == address)
     };
     let mut goroutine =
         only(all.iter().filter(|it| it.frames.iter().any(|(call, _)| waits(call))))?;

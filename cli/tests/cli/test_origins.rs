@@ -1,0 +1,230 @@
+//! The source lines of findings. Each program has the same race, and sends its requests through a library of its own,
+//! while another thread waits in that library too. The law: a line that is named has the command that it is named for.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Command;
+
+use leasehold_tests::command::command;
+use leasehold_tests::skip;
+use serde_json::Value;
+
+/// `CALL` sends a request and prints its reply. Only one copy may get nil. A request `*1` is never complete.
+const RACE: &str = r#"
+    CALL("GET paid");
+    CALL("PING");
+    CALL("INCR charges");
+    CALL("SET paid 1");
+"#;
+
+struct Program<'a> {
+    runtime: &'a str,
+    /// Names and texts. `RACE` in a text stands for the race.
+    files: &'a [(&'a str, &'a str)],
+    call: &'a str,
+    build: &'a str,
+    run: &'a str,
+    variables: &'a [(&'a str, &'a str)],
+}
+
+impl Program<'_> {
+    #[track_caller]
+    fn assert_lines(&self) {
+        if Command::new(self.runtime).arg("--help").output().is_err() {
+            return skip(&format!("{} is missing", self.runtime));
+        }
+        let folder = tempfile::Builder::new().prefix("my shop (new) ").tempdir().unwrap();
+        for (name, text) in self.files {
+            let path = folder.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text.replace("RACE", &RACE.replace("CALL", self.call))).unwrap();
+        }
+        assert!(
+            Command::new("sh")
+                .args(["-c", self.build])
+                .current_dir(&folder)
+                .status()
+                .unwrap()
+                .success()
+        );
+        let options = [
+            "test",
+            "--quiet",
+            "--json",
+            "--html=page.html",
+            "--fail-fast",
+            "--once",
+            r"\$-1",
+            "--",
+            "sh",
+            "-c",
+            self.run,
+        ];
+        let mut test = command(folder.path(), &options);
+        let output = test
+            .envs(self.variables.iter().copied())
+            .env("GITHUB_ACTIONS", "true")
+            .output()
+            .unwrap();
+        let json: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let finding = &json["hazards"][0];
+        let code_at = |source: &Value| {
+            let (file, line) = source.as_str()?.rsplit_once(':')?;
+            let text = fs::read_to_string(folder.path().join(file)).unwrap();
+            text.lines().nth(line.parse::<usize>().unwrap() - 1).map(str::to_owned)
+        };
+        assert!(
+            code_at(&finding["source"]).is_some_and(|code| code.contains("GET paid")),
+            "{}: {finding:#}",
+            json["summary"]
+        );
+        let mut verbs = BTreeSet::new();
+        for moment in finding["timeline"].as_array().unwrap() {
+            assert_eq!(moment["from_library"], false);
+            let Some(code) = code_at(&moment["source"]) else { continue };
+            let verb =
+                code.split('"').nth(1).and_then(|request| request.split(' ').next()).unwrap();
+            assert!(moment["text"].as_str().unwrap().contains(verb), "{code}: {moment}");
+            verbs.insert(verb.to_owned());
+        }
+        assert!(verbs.len() > 1, "{finding:#}");
+        let (file, line) = finding["source"].as_str().unwrap().rsplit_once(':').unwrap();
+        assert!(String::from_utf8_lossy(&output.stderr).contains(&format!("{file},line={line},")));
+        assert!(
+            fs::read_to_string(folder.path().join("page.html"))
+                .unwrap()
+                .contains(&format!(":{line}]"))
+        );
+    }
+}
+
+const PYTHON: Program<'_> = Program {
+    runtime: "python3",
+    files: &[
+        ("lib/client-1.dist-info/RECORD", "client.py,,"),
+        (
+            "lib/client.py",
+            "import asyncio, os, socket
+address = os.environ['REDIS_HOST'], int(os.environ['REDIS_PORT'])
+def ask(line):
+    with socket.create_connection(address) as server:
+        server.sendall(line.encode() + b'\\r\\n')
+        print(server.recv(99))
+async def send(line):
+    reader, writer = await asyncio.open_connection(*address)
+    writer.write(line.encode() + b'\\r\\n')
+    print(await reader.read(99))
+async def ask_in_task(line):
+    await asyncio.gather(send(line))",
+        ),
+        ("lib/sitecustomize.py", "is_own = True"),
+        (
+            "job.py",
+            "import client, threading
+from sitecustomize import is_own
+threading.Thread(target=lambda: client.ask('*1'), daemon=True).start()
+if is_own:RACE",
+        ),
+        ("tasks.py", "import asyncio, client\nasync def main():RACE\nasyncio.run(main())"),
+    ],
+    call: "client.ask",
+    build: "true",
+    run: "python3 job.py",
+    variables: &[("PYTHONPATH", "lib")],
+};
+
+#[test]
+#[ignore = "needs Python"]
+fn a_thread_of_python_has_its_lines_beside_an_own_sitecustomize() {
+    PYTHON.assert_lines();
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn a_task_of_python_has_the_line_that_awaits_it_nightly() {
+    Program { call: "await client.ask_in_task", run: "python3 tasks.py", ..PYTHON }.assert_lines();
+}
+
+#[test]
+#[ignore = "needs Node"]
+fn node_has_its_lines_beside_own_options() {
+    let client = r"const socket = require('net').connect(process.env.REDIS_PORT, process.env.REDIS_HOST);
+        globalThis.ready = new Promise((done) => socket.on('connect', done));
+        globalThis.ask = (line) => new Promise((done) => {
+            setImmediate(() => socket.write(line + '\r\n'));
+            socket.once('data', (reply) => done(console.log(String(reply))));
+        });";
+    Program {
+        runtime: "node",
+        files: &[
+            ("node_modules/client.js", client),
+            ("job.mjs", "await ready; RACE process.exit();"),
+        ],
+        call: "await ask",
+        build: "true",
+        run: "node job.mjs",
+        variables: &[("NODE_OPTIONS", "--require client")],
+    }
+    .assert_lines();
+}
+
+#[test]
+#[ignore = "needs Go"]
+fn go_has_the_line_that_waits_for_a_librarys_goroutine() {
+    let client = r#"package client
+        import ("net"; "os")
+        func Ask(line string) {
+            done := make(chan string)
+            go func() {
+                server, _ := net.Dial("tcp", os.Getenv("REDIS_HOST")+":"+os.Getenv("REDIS_PORT"))
+                server.Write([]byte(line + "\r\n"))
+                reply := make([]byte, 99)
+                length, _ := server.Read(reply)
+                done <- string(reply[:length])
+            }()
+            println(<-done)
+        }"#;
+    Program {
+        runtime: "go",
+        files: &[
+            ("go.mod", "module job\ngo 1.21\nrequire example.org/client v1.0.0"),
+            ("vendor/modules.txt", "# example.org/client v1.0.0\n## explicit\nexample.org/client"),
+            ("vendor/example.org/client/client.go", client),
+            ("job.go", r#"package main; import "example.org/client"; func main() { go func() { client.Ask("*1") }() RACE }"#),
+        ],
+        call: "client.Ask",
+        build: "go build -mod=vendor -buildvcs=false",
+        run: "./job",
+        variables: &[],
+    }
+    .assert_lines();
+}
+
+#[test]
+#[ignore = "needs Java"]
+fn a_jvm_has_the_line_that_a_reply_wakes_nightly() {
+    let client = r#"public class Client {
+        public static String send(String line) {
+            try (var server = new java.net.Socket(System.getenv("REDIS_HOST"), Integer.parseInt(System.getenv("REDIS_PORT")))) {
+                server.getOutputStream().write((line + "\r\n").getBytes());
+                System.out.println(new String(server.getInputStream().readNBytes(3)));
+            } catch (java.io.IOException error) {}
+            return line;
+        }
+        public static void ask(String line) {
+            java.util.concurrent.CompletableFuture.supplyAsync(() -> send(line), task -> new Thread(task).start()).join();
+        }
+    }"#;
+    let job = r#"class Job { public static void main(String[] words) { new Thread(() -> Client.ask("*1")).start(); RACE System.exit(0); } }"#;
+    for call in ["Client.send", "Client.ask"] {
+        Program {
+            runtime: "javac",
+            files: &[("target/Client.java", client), ("src/Job.java", job)],
+            call,
+            build: "javac -d target target/*.java src/*.java && jar cfe job.jar Job -C target .",
+            run: "java -jar job.jar",
+            variables: &[],
+        }
+        .assert_lines();
+    }
+}
