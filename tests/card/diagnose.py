@@ -168,6 +168,8 @@ def missed_targets(by_form: dict[str, list[Diagnosis]]) -> list[str]:
             problems.append(f"{form}: {share(errors, lost)} are reported, not {TARGETS[form]} %")
         if wrong := sum(len(diagnosis.wrongly_seen()) for diagnosis in diagnoses):
             problems.append(f"{form}: {wrong} of the findings that are marked as seen are wrong")
+        if accused := sum(diagnosis.has_false_error() for diagnosis in diagnoses):
+            problems.append(f"{form}: {accused} runs in which nothing went wrong get an error")
     return problems
 
 

@@ -42,6 +42,8 @@ class Finding:
     severity: str
     count: int
     seen: int
+    # The guess that makes an error a warning.
+    assumption: str | None = None
 
     @property
     def is_error(self) -> bool:
@@ -111,8 +113,9 @@ class Diagnosis:
         return any(finding.is_error for finding in self.findings)
 
     def reports_loss(self) -> bool:
-        """For a key that only may be a lock, an error becomes a warning."""
-        return self.has_error() or bool(self.possible_findings)
+        """An error is a warning if it rests on a guess, or if its key only may be a lock."""
+        is_guessed = any(finding.assumption for finding in self.findings)
+        return self.has_error() or is_guessed or bool(self.possible_findings)
 
     def has_false_error(self) -> bool:
         return not self.failures() and any(finding.is_error for finding in self.wrong())
@@ -123,6 +126,8 @@ class Diagnosis:
         labels += ["NO ERROR"] * (
             self.form in TARGETS and self.has_traced_loss() and not self.reports_loss()
         )
+        labels += ["FALSE ERROR"] * self.has_false_error()
+        labels += [f"assumes {it.assumption}" for it in self.findings if it.assumption]
         labels += [f"false {finding.cause}" for finding in self.wrong()]
         return labels + [
             f"{self.grade(fact)} on {fact['cause']}"
@@ -136,7 +141,9 @@ def key_of(entry: dict[str, Any]) -> str:
 
 
 def finding_of(entry: dict[str, Any]) -> Finding:
-    return Finding(entry["cause"], key_of(entry), entry["severity"], entry["count"], entry["seen"])
+    counts = entry["count"], entry["seen"]
+    guess = entry.get("assumption")
+    return Finding(entry["cause"], key_of(entry), entry["severity"], *counts, assumption=guess)
 
 
 def diagnose(program: Path, run: Path, form: str) -> Diagnosis:

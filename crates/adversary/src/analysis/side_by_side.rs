@@ -12,7 +12,7 @@ use super::interleaving::Interleaving;
 use super::timeline::{Moment, MomentKind, Timeline, describe};
 use crate::Role;
 use crate::log::quoting::{masked, shortened};
-use crate::log::{Answer, Call, Effect, Entry, Event, Micros, REDIS, Scheduling};
+use crate::log::{Answer, Call, Effect, Entry, Event, Micros, REDIS, Scheduling, is_readable};
 use crate::profile::work::Recogniser;
 
 /// Of a longer stretch of minor moments, even the whole timeline has only the ends.
@@ -111,7 +111,14 @@ fn count_repetitions(
     let unit = if servers > 1 { "times, over all servers" } else { "times" };
     let moments = counts.into_iter().map(|(moment, relevance, count)| match count {
         1 => (moment, relevance),
-        _ => (Moment { text: format!("{} ({count} {unit})", moment.text), ..moment }, relevance),
+        _ => {
+            // Encrypted requests look alike, wherever they come from.
+            let request = moment.request.filter(|_| is_readable(&moment.text));
+            (
+                Moment { text: format!("{} ({count} {unit})", moment.text), request, ..moment },
+                relevance,
+            )
+        }
     });
     moments.collect()
 }

@@ -155,7 +155,7 @@ mod tests {
             ("0 acquire, 500 renew, 1000 renew, 4000 renew", "fell silent"),
             ("0 acquire, 500 renew, 1000 renew, 1100..3900 work, 4000 release", "they stopped"),
         ] {
-            case.violated(log, remedy);
+            assert!(case.remedy(log).contains(remedy), "{log}: {}", case.remedy(log));
         }
     }
 }

@@ -117,6 +117,17 @@ impl Case {
         assert!(outcome.verdict == verdict && outcome.reason.contains(text), "{outcome:?}");
     }
 
+    /// The remedy of this case's hazard.
+    pub(super) fn remedy(&self, script: &str) -> String {
+        self.judge(script)
+            .findings
+            .into_iter()
+            .find(|(hazard, _)| *hazard == self.hazard)
+            .unwrap()
+            .1
+            .remedy
+    }
+
     /// The timeline of the first finding.
     pub(super) fn timeline(&self, script: &str) -> crate::Timeline {
         self.judge(script).findings.swap_remove(0).1.timeline

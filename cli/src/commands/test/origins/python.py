@@ -19,8 +19,9 @@ import site
 import socket
 import sys
 import threading
+from collections.abc import Callable
 from types import FrameType
-from typing import Any, Callable
+from typing import Any
 
 FOLDER = os.path.dirname(os.path.realpath(__file__))
 STANDARD = os.path.dirname(os.__file__) + "/"
@@ -50,7 +51,9 @@ def is_own(name: str) -> bool:
     return file.endswith(".py") and os.path.isfile(file) and not is_installed
 
 
-def own_frame(frame: FrameType | None, last: FrameType | None = None) -> FrameType | None:
+def own_frame(
+    frame: FrameType | None, last: FrameType | None = None
+) -> FrameType | None:
     while frame and not is_own(frame.f_code.co_filename):
         frame = None if frame is last else frame.f_back
     return frame
