@@ -31,11 +31,13 @@ def read(path: Path) -> str:
 
 
 def unlisted_pages() -> Iterator[str]:
-    links = re.findall(r"\]\((.+?)\)", read(SUMMARY))
-    listed = {SUMMARY, *((SUMMARY.parent / link).resolve() for link in links)}
+    listed = {SUMMARY}
+    for index in SUMMARY, ROOT / "docs/internals/README.md", ROOT / "reports/README.md":
+        links = re.findall(r"\]\((.+?)\)", read(index))
+        listed |= {(index.parent / link).resolve() for link in links}
     for page in sorted({*MANUAL, *HISTORY, *(ROOT / "reports").rglob("*.md")} - listed):
         if not page.name.endswith(".truncated.md"):
-            yield f"{page.relative_to(ROOT)} is not in docs/SUMMARY.md"
+            yield f"{page.relative_to(ROOT)} is not in docs/SUMMARY.md, or in an index there"
 
 
 def missing_paths() -> Iterator[str]:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 SUMMARY = ROOT / "docs/SUMMARY.md"
+FOLDED = [ROOT / "docs/internals/README.md", ROOT / "reports/README.md"]
 PICTURES = {".svg", ".png"}
 UNLISTED = {"target", "node_modules", "__pycache__"}
 TUTORIAL = ROOT / "docs/tutorial.md"
@@ -35,7 +36,7 @@ def place(path: Path) -> Path:
     if path == SUMMARY:
         return Path("contents.md")
     if relative.name == "README.md":
-        return relative.with_name("index.md")
+        relative = relative.with_name("index.md")
     if relative.suffix in PICTURES | {".md"}:
         return relative.relative_to("docs") if relative.parts[0] == "docs" else relative
     # Some hosts of static files leave out names that begin with a dot.
@@ -78,9 +79,22 @@ def write(path: Path, content: bytes) -> None:
     path.write_bytes(content)
 
 
+def sections(index: Path, linked: list[Path]) -> str:
+    """The entries that are folded under an index: its pages, apart from those in `linked`."""
+    targets: list[Path] = []
+    relink(index, Path(), targets)
+    pages = [it for it in targets if it.suffix == ".md" and it not in linked]
+    pages = [it for it in pages if it.is_relative_to(index.parent) or it.parent == ROOT]
+    linked += pages
+    return "".join(f"  - [{markdown(it).splitlines()[0][2:]}]({place(it)})\n" for it in pages)
+
+
 def collect(directory: Path, has_playground: bool) -> None:
     linked: list[Path] = []
     summary = relink(SUMMARY, Path(), linked)
+    for folded in FOLDED:
+        entry = f"]({place(folded)})\n"
+        summary = summary.replace(entry, entry + sections(folded, linked))
     chapters = len(linked)
     # The list grows with the links of each page.
     for path in linked:

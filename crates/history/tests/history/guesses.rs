@@ -66,7 +66,7 @@ fn a_key_is_stuck_only_if_a_client_has_waited_for_it() {
 }
 
 #[test]
-fn a_deadline_in_any_unit_counts_like_its_ttl() {
+fn a_deadline_counts_like_its_ttl() {
     let denials = |lifetime: &dyn Fn(u64) -> u64| {
         let attempt = |ms| format!("a EVALSHA t 1 k $-{ms} {} | EXISTS k", lifetime(ms));
         found(&named(&at((0..30_000).step_by(1_000), attempt)))
