@@ -133,10 +133,10 @@ impl Folder {
 }
 
 #[test]
-fn an_expiry_comes_with_its_lines_and_a_sufficient_ttl() {
+fn an_expiry_comes_with_its_lines_and_what_differs() {
     let folder = Folder::with(&[taken("job", 0)]);
     let line = "0.log:6 +2100.000 ms SET another client acquires it";
-    folder.expect("0.log", 1, &["1 with a second holder", "A TTL of 3.1s would", line]);
+    folder.expect("0.log", 1, &["1 with a second holder", "Renewals came every 500ms", line]);
     let json = folder.json("0.log", 1);
     for (pointer, expected) in [
         ("/version", json!(1)),
