@@ -400,7 +400,7 @@ fn a_cell_finds_a_hazard_that_it_does_not_aim_at() {
 
 #[test]
 #[ignore = "slow"]
-fn a_waiter_that_replaces_a_rivals_key_is_accused_only_if_it_does_that_to_a_live_copy() {
+fn a_waiter_that_replaces_a_rivals_key_is_accused_only_if_it_does_that_to_a_live_copy_nightly() {
     let verdict = |may_take_over: &str| {
         let job = format!(
             r#"now=$(date +%s%3N); token=until-$((now + 2000))

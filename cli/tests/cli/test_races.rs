@@ -266,7 +266,7 @@ fn a_script_may_use_keys_that_it_does_not_name_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn each_race_gets_its_own_remedy() {
+fn each_race_gets_its_own_remedy_nightly() {
     let other = ". ./functions; r set lock:other 1 nx px 9000; load; store; r del lock:other";
     for (name, options, job, remedy) in [
         ("early_read", &[][..], "load; lock; store; unlock", "Read again under the lock"),
@@ -685,7 +685,7 @@ fn a_pass_is_short_and_keeps_its_own_gaps_in_view_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn three_correct_copies_pass() {
+fn three_correct_copies_pass_nightly() {
     let verify = r#"test "$(redis-cli -u "$REDIS_URL" get count)" = 3"#;
     Project::new().test(&["--verify", verify, "--copies", "3"], CORRECT).says(0, "Passed");
 }

@@ -309,7 +309,7 @@ fn each_mistake_is_found_in_a_job_that_is_long_enough_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_missing_join_is_not_clean_if_the_renewal_times_out_before_the_work_ends() {
+fn a_missing_join_is_not_clean_if_the_renewal_times_out_before_the_work_ends_nightly() {
     let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::Unjoined));
     let job = Job { ttl: 2 * SECOND, steps: 11, pace: 300 * MS, timeout: 50 * MS, ..job };
     let job = Job { is_silent: false, logs_renewals: false, stops_at_error: false, ..job };
