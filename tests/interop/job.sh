@@ -9,7 +9,7 @@ IFS=, read -ra urls <<<"$REDIS_URLS"
 shift 2
 
 coproc program { exec "$@" "${urls[@]}"; }
-: >"$log"
+echo --- >>"$log"
 has_failed=false
 
 work() {

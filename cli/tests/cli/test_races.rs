@@ -568,7 +568,11 @@ kind(('127.0.0.1', int(os.environ['LEASEHOLD_PORT'])), lambda *_: os.system('bas
         "clean",
         "",
     );
-    assert_eq!(project.read("starts"), "started\n");
+    assert_eq!(
+        project.read("starts").lines().count(),
+        2,
+        "for all schedules, and for source lines"
+    );
     test("TCPServer").says(
         1,
         "Nothing checked: no schedule could be judged, because the web server handles one",

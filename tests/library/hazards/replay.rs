@@ -40,7 +40,7 @@ impl Plan {
             plan += "work = '^work$'\n";
         }
         fs::write(folder.path().join("plan.toml"), plan).unwrap();
-        // Otherwise a finding is followed by a run with two copies, which overwrites the log.
+        // With one job, the runs write to the log in turn, and none has two copies.
         let child = Command::new(binary())
             .args(["test", "--quiet", "--json", "--jobs", "1", "--replay", "plan.toml", "--"])
             .args(command)
@@ -93,6 +93,9 @@ impl Replay {
         };
         let text = |value: &Value| value.as_str().unwrap().to_owned();
         let moments = result["timeline"].as_array().unwrap();
+        // The runs for source lines come last, are cut short, and are not counted.
+        let runs = report["runs"].as_u64().unwrap();
+        let log = log.split("---\n").nth(runs as usize).unwrap_or_else(|| panic!("{runs}: {log}"));
         Outcome {
             reason: text(&result["reason"]),
             timeline: moments.iter().map(|moment| text(&moment["text"])).collect(),
@@ -109,12 +112,12 @@ impl Drop for Replay {
     }
 }
 
-/// What the last run of a replay has shown.
+/// What the last judged run of a replay has shown.
 #[derive(Debug)]
 pub(super) struct Outcome {
     reason: String,
     timeline: Vec<String>,
-    /// The lines of the command's file `log`. Those of `job.sh` are like `join: ok`.
+    /// The run's lines in the file `log`, where each run begins with `---`. Those of `job.sh` are like `join: ok`.
     pub(super) log: Vec<String>,
 }
 

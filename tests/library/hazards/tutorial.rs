@@ -9,7 +9,8 @@ use super::replay::Replay;
 /// Starts to play against one lease of `bug` or `fix`.
 fn play(lifecycle: &str) -> Option<Replay> {
     let program = Program::build("tutorial", |paths| paths.go_program("go-redsync/tutorial"))?;
-    let shell = ["bash", "-o", "pipefail", "-c", r#""$@" | tee log"#, "tutorial"];
+    let shell =
+        ["bash", "-o", "pipefail", "-c", r#"echo --- >>log; "$@" | tee -a log"#, "tutorial"];
     let mut command = Vec::from(shell.map(OsString::from));
     // One renewal, which is well clear of the release unless the plan holds it.
     command.extend(program.with_arguments(&["-renew-every=400ms", "-work=700ms", lifecycle, "1"]));
