@@ -8,6 +8,7 @@ use std::process::Command;
 use leasehold_tests::command::command;
 use leasehold_tests::skip;
 use serde_json::Value;
+use tempfile::TempDir;
 
 /// `CALL` sends a request and prints its reply. Only one copy may get nil. A request `*1` is never complete.
 const RACE: &str = r#"
@@ -28,10 +29,11 @@ struct Program<'a> {
 }
 
 impl Program<'_> {
-    #[track_caller]
-    fn assert_lines(&self) {
+    /// The program's folder, the JSON and the annotations. `None` if the runtime is missing.
+    fn test(&self) -> Option<(TempDir, Value, String)> {
         if Command::new(self.runtime).arg("--help").output().is_err() {
-            return skip(&format!("{} is missing", self.runtime));
+            skip(&format!("{} is missing", self.runtime));
+            return None;
         }
         let folder = tempfile::Builder::new().prefix("my shop (new) ").tempdir().unwrap();
         for (name, text) in self.files {
@@ -66,7 +68,13 @@ impl Program<'_> {
             .env("GITHUB_ACTIONS", "true")
             .output()
             .unwrap();
-        let json: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let json = serde_json::from_slice(&output.stdout).unwrap();
+        Some((folder, json, String::from_utf8_lossy(&output.stderr).into_owned()))
+    }
+
+    #[track_caller]
+    fn assert_lines(&self) {
+        let Some((folder, json, annotations)) = self.test() else { return };
         let finding = &json["hazards"][0];
         let code_at = |source: &Value| {
             let (file, line) = source.as_str()?.rsplit_once(':')?;
@@ -89,7 +97,7 @@ impl Program<'_> {
         }
         assert!(verbs.len() > 1, "{finding:#}");
         let (file, line) = finding["source"].as_str().unwrap().rsplit_once(':').unwrap();
-        assert!(String::from_utf8_lossy(&output.stderr).contains(&format!("{file},line={line},")));
+        assert!(annotations.contains(&format!("{file},line={line},")));
         assert!(
             fs::read_to_string(folder.path().join("page.html"))
                 .unwrap()
@@ -135,8 +143,26 @@ if is_own:RACE",
 
 #[test]
 #[ignore = "needs Python"]
-fn a_thread_of_python_has_its_lines_beside_an_own_sitecustomize() {
-    PYTHON.assert_lines();
+fn a_script_of_python_has_its_lines_beside_an_own_sitecustomize() {
+    Program { build: "cp job.py job", run: "python3 job", ..PYTHON }.assert_lines();
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn a_thread_of_python_is_a_librarys_only_if_we_know_the_users_code_nightly() {
+    let install = "cp job.py lib/app.py; echo >>lib/client-1.dist-info/RECORD; echo app.py,, >>lib/client-1.dist-info/RECORD";
+    let install_all = format!("{install}; echo sitecustomize.py,, >>lib/client-1.dist-info/RECORD");
+    let in_thread = "import threading, importlib; threading.Thread(target=importlib.import_module, args=['app']).start()";
+    for (build, run, is_librarys) in [
+        ("true", r#"python3 -c "$(cat job.py)""#, false),
+        (&install_all, "python3 -m app", false),
+        (&format!(r#"{install}; echo "{in_thread}" >main.py"#), "python3 main.py", true),
+    ] {
+        let Some((_, json, _)) = (Program { build, run, ..PYTHON }).test() else { return };
+        let moments = json["hazards"][0]["timeline"].as_array().unwrap();
+        assert!(!moments.is_empty() && moments.iter().all(|it| it["source"].is_null()), "{json:#}");
+        assert_eq!(moments.iter().any(|it| it["from_library"] == true), is_librarys, "{run}");
+    }
 }
 
 #[test]

@@ -26,7 +26,9 @@ function origin() {
     const file = place.startsWith("file:") ? fileURLToPath(place) : place;
     if (file !== __filename && !file.includes("/node_modules/")) return `${file}:${line}`;
   }
-  return stack.includes("listOnTimeout") && !stack.includes("runNextTicks") ? "library" : "";
+  const isTimer = stack.includes("listOnTimeout") && !stack.includes("runNextTicks");
+  // The code of `node -e` and of standard input is the user's, but has no file.
+  return isTimer && !/\[(eval|stdin)/.test(stack) ? "library" : "";
 }
 
 // Some clients and pools send at the next turn of the event loop what they were asked to in this one.

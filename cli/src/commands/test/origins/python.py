@@ -19,6 +19,7 @@ import site
 import socket
 import sys
 import threading
+import traceback
 from collections.abc import Callable
 from types import FrameType
 from typing import Any
@@ -41,14 +42,33 @@ def installed(root: str) -> set[str]:
 
 
 @functools.lru_cache(None)
-def is_own(name: str) -> bool:
+def is_library(name: str) -> bool:
+    """Whether a file is part of Python, or has been installed."""
     file = os.path.abspath(name)
-    if "-packages/" in file or file.startswith(STANDARD) or name == __file__:
-        return False
+    is_python = file.startswith(STANDARD) or name.startswith("<frozen ")
+    is_start_script = os.path.dirname(file) == os.path.dirname(sys.executable)
+    if is_python or is_start_script or "-packages/" in file or name == __file__:
+        return True
     roots = [root for root in map(os.path.abspath, sys.path) if file.startswith(root)]
-    is_installed = any(file in installed(root) for root in roots)
-    # The start script of a package, such as bin/celery, has no extension.
-    return file.endswith(".py") and os.path.isfile(file) and not is_installed
+    return any(file in installed(root) for root in roots)
+
+
+@functools.lru_cache(None)
+def is_own(name: str) -> bool:
+    folder = os.path.basename(os.path.dirname(os.path.abspath(name)))
+    may_be_start_script = folder == "bin" and not name.endswith(".py")
+    return os.path.isfile(name) and not may_be_start_script and not is_library(name)
+
+
+def is_librarys_thread(frame: FrameType) -> bool:
+    """False if we cannot tell, as for `python -c`, or if pip has installed the user's code."""
+    files = [
+        getattr(it, "__dict__", {}).get("__file__")
+        for it in sys.modules.copy().values()
+    ]
+    knows_own_code = any(is_own(file) for file in files if isinstance(file, str))
+    frames = traceback.walk_stack(frame)
+    return knows_own_code and all(is_library(it.f_code.co_filename) for it, _ in frames)
 
 
 def own_frame(
@@ -108,7 +128,7 @@ def answer(questions: int, main: int) -> None:
         threads = {thread.native_id: thread.ident for thread in threading.enumerate()}
         threads[os.getpid()] = main
         frame = sys._current_frames().get(threads.get(int(subject.split()[1])) or 0)
-        note(subject, own_frame(frame), bool(frame))
+        note(subject, own_frame(frame), bool(frame and is_librarys_thread(frame)))
 
 
 def listen(start: Callable[..., int] = _thread.start_new_thread) -> None:
