@@ -148,6 +148,17 @@ impl RunState {
         !self.is_before(time.saturating_add(1))
     }
 
+    /// Whether the program has had this `time` since an instant, without the stalls of the machine. If not, the
+    /// scheduler is called again when it may have.
+    pub(crate) fn has_had(&self, time: Micros, since: Micros) -> bool {
+        if !self.is_past(since.saturating_add(time)) {
+            return false;
+        }
+        let has_had = self.log.has_had(time, since);
+        self.needs_tick.set(self.needs_tick.get() || !has_had);
+        has_had
+    }
+
     /// The time at which to check again for something that has no fixed time, such as another copy's next request.
     pub(crate) fn soon(&self) -> Micros {
         self.now() + POLL

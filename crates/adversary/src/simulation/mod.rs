@@ -27,6 +27,7 @@ mod programs;
 mod random_faults;
 mod recovery;
 mod reduced;
+mod rest;
 mod script;
 mod seeds;
 mod table;

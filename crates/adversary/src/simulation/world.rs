@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::Program;
 use super::job::{Job, Worker};
 use super::machine::{Machine, Side};
+use super::rest::Rest;
 use super::script::Thread;
 use super::truth::{Fact, Holder, Truth};
 use crate::Order;
@@ -119,6 +120,7 @@ impl World {
 
     async fn tick(self: &Rc<Self>) {
         let mut next_analysis = 0;
+        let mut rest = Rest::default();
         while self.run.borrow().log.end == End::Running {
             let due = self.now() + TICK;
             self.sleep(TICK).await;
@@ -130,7 +132,9 @@ impl World {
             self.update(|scheduler, run| {
                 note_stall(run, due);
                 let timeout = (run.now() > self.order.timeout).then_some(End::TimedOut);
-                timeout.or_else(|| scheduler.tick(run, may_analyse)).inspect(|end| run.end(*end));
+                timeout
+                    .or_else(|| rest.tick(scheduler, run, may_analyse))
+                    .inspect(|end| run.end(*end));
             });
         }
         if self.job.is_some() && self.run.borrow().log.end.has_command_ended() {

@@ -61,8 +61,7 @@ impl Faults {
     fn is_time_up(&self, run: &RunState) -> bool {
         let state = &run.copies[0];
         let latest_fault = self.copies[0].cursor.latest.map_or(0, |(_, at)| at);
-        let is_past =
-            |end: Micros| run.is_past(end) && run.log.has_had(end - latest_fault, latest_fault);
+        let is_past = |end: Micros| run.has_had(end - latest_fault, latest_fault);
         is_past(self.deadline(state.connected))
             || self.deadline_after_long_lease(&state.ledger).is_some_and(is_past)
     }
@@ -96,8 +95,7 @@ impl Faults {
         if may_analyse && is_decided(&self.play, &run.log) {
             return Some(End::Decided);
         }
-        let time = time_for_copies(&self.play);
-        (run.is_past(admitted + time) && run.log.has_had(time, admitted)).then_some(End::CutOff)
+        run.has_had(time_for_copies(&self.play), admitted).then_some(End::CutOff)
     }
 
     /// Puts off the end of a run with several copies if its traffic is recorded, so that the recording also shows how a
