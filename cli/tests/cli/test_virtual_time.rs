@@ -94,3 +94,26 @@ fn another_server_is_refused_unless_via_names_it_and_then_it_has_its_time() {
     let json = leasehold(folder.path(), &options).stdout;
     assert!(json.contains("exit code 7"), "{json}");
 }
+
+#[test]
+fn a_long_test_in_real_time_suggests_the_option_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let hints = |options: &[&str]| {
+        let ended = leasehold(folder.path(), &[&["test"], options, &["--", "false"]].concat());
+        ended.stderr.matches("--virtual-time skips the waiting").count()
+    };
+    assert_eq!(hints(&["--for", "1m"]), 1);
+    assert_eq!(hints(&["--for", "1s"]), 0);
+    assert_eq!(hints(&["--for", "1m", "--virtual-time"]), 0);
+}
+
+#[test]
+#[ignore = "waits for five minutes"]
+fn a_run_that_stays_at_real_speed_ends_at_the_limit_in_real_time_nightly() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = fs::File::create(folder.path().join("busy")).unwrap();
+    rustix::fs::flock(&file, rustix::fs::FlockOperation::LockExclusive).unwrap();
+    let (code, said) =
+        test(&folder, &[], r#"ask SET lock:job "$token" NX PX 60000; flock busy true"#);
+    assert!(code == 2 && said.contains("has taken more than 5m of real time"), "{said}");
+}

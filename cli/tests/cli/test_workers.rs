@@ -41,7 +41,9 @@ impl Project {
         fs::write(project.0.path().join("functions"), FUNCTIONS).unwrap();
         fs::write(project.0.path().join("server.py"), SERVER).unwrap();
         project.script("job", job);
-        project.script("worker", "echo started >>starts; work & work");
+        // Only the runs for source lines have this variable. Each of those starts the worker anew.
+        project
+            .script("worker", "[ -v LEASEHOLD_USER_BASE ] || echo started >>starts; work & work");
         project
     }
 

@@ -201,9 +201,7 @@ impl<'a> Workers<'a> {
                 }
             }
             match worker.lines.recv_timeout(pause).map(|line| serde_json::from_str(&line).ok()) {
-                Ok(Some(Message::Started)) => {
-                    has_started = true;
-                }
+                Ok(Some(Message::Started)) => has_started = true,
                 Ok(Some(Message::Ended(log)))
                     if log.end == End::Interrupted && worker.child.stdin.is_none() =>
                 {
