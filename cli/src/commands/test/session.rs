@@ -43,7 +43,8 @@ pub(super) struct Session {
     copies: Vec<CopyProcess>,
     /// Those of `--setup` and `--verify`, and copies that run outside a run.
     hooks: Vec<Job>,
-    /// Whether the last run has ended before its copies.
+    /// Whether the last run may have left a job open in a web server: it has ended before its copies, or one has failed
+    /// or been killed.
     was_cut_short: bool,
 }
 
@@ -256,7 +257,7 @@ impl Session {
             return Ok(());
         }
         let is_complete = order.is_checked() && log.end == End::Decided;
-        self.was_cut_short = !is_complete && !matches!(log.end, End::Exited(_));
+        self.was_cut_short = !is_complete && log.end != End::Exited(Some(0));
         self.daemons.all.iter_mut().for_each(|daemon| daemon.report_to(None));
         for daemon in &mut self.daemons.all {
             // One that needs a pose is started again, and judged then.

@@ -172,8 +172,12 @@ impl RunState {
     }
 
     /// Adds an event to the log at the present time, keeps the leases of its copy up to date, and returns its index.
-    pub(crate) fn record(&mut self, copy: usize, event: Event) -> usize {
+    pub(crate) fn record(&mut self, copy: usize, mut event: Event) -> usize {
         let at = self.now();
+        if let Event::Request(request) = &mut event {
+            // A web server outlives a run, so its request may have arrived by the clock of the run before.
+            request.arrived = request.arrived.min(at);
+        }
         let state = &mut self.copies[copy];
         state.ledger.follow(&self.locks, at, &event);
         state.entries += 1;
@@ -289,5 +293,21 @@ impl RunState {
                 self.overtime.filter(|_| reason != End::Interrupted).map_or(reason, |(_, end)| end);
             (0..self.copies.len()).for_each(|copy| self.control(copy, Control::End));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::Events;
+
+    #[test]
+    fn no_request_has_arrived_after_it_has_run() {
+        let mut run = RunState::new(1, Vec::new());
+        run.log.until = 5;
+        for arrived in [3, 900] {
+            run.record(0, Event::Request(Box::new(Request { arrived, ..Request::default() })));
+        }
+        assert_eq!(Vec::from_iter(run.log.requests().map(|(_, it)| it.arrived)), [3, 5]);
     }
 }
