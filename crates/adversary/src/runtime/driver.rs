@@ -3,18 +3,19 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 use tokio::task::spawn_local;
+use tokio::time::Instant;
 
 use super::MAX_EVENTS;
 use super::node::Node;
 use super::origin::Questions;
 use super::parking::Parking;
-use crate::log::{End, Event, Events, Key, MS, Micros, NEVER, SECOND};
-use crate::scheduler::{Action, Control, Order, Outage, RunState, Scheduler, limits};
+use crate::log::{End, Event, Events, Key, MS, Micros, SECOND};
+use crate::scheduler::{Action, Control, Idle, Order, Outage, RunState, Scheduler, limits};
 
 pub(crate) const TICK: Micros = 20 * MS;
 /// The log is analysed no more often than this.
@@ -50,6 +51,26 @@ pub(super) struct Driver {
 }
 
 impl Driver {
+    /// A driver without a run, for so many copies and workers.
+    pub(super) fn new(copies: usize, workers: usize, nodes: Vec<Node>) -> Driver {
+        Driver {
+            run: RefCell::new(RunState::new(copies, Vec::new())),
+            scheduler: RefCell::new(Box::new(Idle)),
+            controls: RefCell::new(vec![unbounded_channel().0; copies]),
+            outages: (0..copies)
+                .map(|_| nodes.iter().map(|_| watch::Sender::new(None)).collect())
+                .collect(),
+            suspensions: (0..workers).map(|_| watch::Sender::new(false)).collect(),
+            recalls: Cell::new(0),
+            began: Cell::new(leasehold_rig::now().into()),
+            nodes: Rc::new(nodes),
+            keys: RefCell::default(),
+            parking: RefCell::default(),
+            questions: RefCell::default(),
+            is_resting: watch::Sender::new(false),
+        }
+    }
+
     pub(super) fn now(&self) -> Micros {
         self.began.get().elapsed().as_micros() as Micros
     }
@@ -129,20 +150,16 @@ impl Driver {
     }
 
     /// Measures stalls, and ends the run when the scheduler says so or it exceeds a limit.
-    pub(super) async fn tick(self: Rc<Self>, mut order: Order) {
-        let is_virtual = leasehold_virtual_time::is_on();
+    pub(super) async fn tick(self: Rc<Self>, mut order: Order, is_virtual: bool) {
         let mut next_analysis = 0;
         while self.run.borrow().log.end == End::Running {
             let due = self.now() + TICK;
             self.sleep_until(due).await;
             let now = self.now();
-            let is_at_deadline = is_virtual && now >= self.run.borrow().deadline.get();
+            let is_at_deadline = is_virtual && self.run.borrow().take_deadline(now);
             let may_analyse = now >= next_analysis || is_at_deadline;
             let may_rest = self.update(|scheduler, run| {
                 let entries = run.log.entries.len();
-                if is_at_deadline {
-                    run.deadline.set(NEVER);
-                }
                 if order.timeout_grows && now > order.timeout {
                     order.timeout =
                         limits::timeout(order.timeout, limits::leading_ttl_in(&run.log));
@@ -168,7 +185,8 @@ impl Driver {
                 next_analysis =
                     now + (ANALYSIS_SHARE * (self.now() - now)).max(ANALYSIS_INTERVAL).max(share);
             }
-            if is_virtual && may_rest {
+            // After a deadline, whoever polls the scheduler needs a tick in which to learn the next one.
+            if is_virtual && may_rest && !is_at_deadline {
                 let deadline = self.run.borrow().deadline.get();
                 // Oracles name no deadline. Their analysis only ends a run early, so it can wait a little for an event.
                 self.rest_before(deadline.min(next_analysis + 2 * SECOND)).await;
@@ -197,3 +215,6 @@ fn insists_on_other_servers(run: &RunState) -> bool {
     let questions = recent.filter(|(_, event)| matches!(event, Event::Expects(_)));
     BTreeSet::from_iter(questions.map(|(at, _)| at / SECOND)).len() >= INSISTING_SECONDS
 }
+
+#[cfg(test)]
+mod tests;

@@ -27,7 +27,7 @@ use std::time::{Duration, SystemTime};
 
 use leasehold_rig::{RigError, Server};
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Mutex, mpsc, watch};
+use tokio::sync::{Mutex, mpsc};
 use tokio::task::{JoinHandle, spawn_local};
 
 use crate::Fault;
@@ -98,22 +98,7 @@ impl Runtime {
         // The proxies outlive a run, so they are ready for those in which each copy has an instance of its own.
         let widest = order.harness.with_own_instances(true);
         let workers = if widest.routes_jobs() { copies } else { 0 };
-        let driver = Rc::new(Driver {
-            run: RefCell::new(RunState::new(copies, Vec::new())),
-            scheduler: RefCell::new(Box::new(Idle)),
-            controls: RefCell::new(vec![mpsc::unbounded_channel().0; copies]),
-            outages: (0..copies)
-                .map(|_| nodes.iter().map(|_| watch::Sender::new(None)).collect())
-                .collect(),
-            suspensions: (0..workers).map(|_| watch::Sender::new(false)).collect(),
-            recalls: Cell::new(0),
-            began: Cell::new(leasehold_rig::now()),
-            nodes: Rc::new(nodes),
-            keys: RefCell::default(),
-            parking: RefCell::default(),
-            questions: RefCell::default(),
-            is_resting: watch::Sender::new(false),
-        });
+        let driver = Rc::new(Driver::new(copies, workers, nodes));
         let tap = if order.keeps_traffic { Tap::new(servers.count) } else { Tap::default() };
         let mut proxies: Vec<(Rc<Proxy>, Endpoints)> = Vec::new();
         for id in 0..copies {
@@ -207,7 +192,7 @@ impl Runtime {
         }
         driver.scheduler.replace(order.scheduler());
         driver.controls.replace(controls);
-        driver.began.set(leasehold_rig::now());
+        driver.began.set(leasehold_rig::now().into());
         let epoch = wall_clock();
         driver.update(|scheduler, run| scheduler.start(run));
         let mut handles = Vec::new();
@@ -231,7 +216,8 @@ impl Runtime {
                 partial_line: Vec::new(),
             });
         }
-        self.ticker = Some(spawn_local(Rc::clone(driver).tick(order.clone())));
+        let ticks = Rc::clone(driver).tick(order.clone(), leasehold_virtual_time::is_on());
+        self.ticker = Some(spawn_local(ticks));
         Ok(handles)
     }
 

@@ -143,6 +143,16 @@ impl RunState {
         is_before
     }
 
+    /// Whether the [deadline](RunState::deadline) has come by `now`. If so, it is cleared. Only the earliest time was
+    /// kept, so the scheduler must be asked again about all that it waits for, before the run may rest.
+    pub(crate) fn take_deadline(&self, now: Micros) -> bool {
+        let has_come = now >= self.deadline.get();
+        if has_come {
+            self.deadline.set(NEVER);
+        }
+        has_come
+    }
+
     /// Whether a time has gone by. If not, the scheduler is called again then.
     pub(crate) fn is_past(&self, time: Micros) -> bool {
         !self.is_before(time.saturating_add(1))

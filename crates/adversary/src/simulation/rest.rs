@@ -1,6 +1,6 @@
 //! The law that lets a run in virtual time skip ticks: a scheduler acts only after an event, or at a time that it has named.
 
-use crate::log::{End, NEVER};
+use crate::log::End;
 use crate::scheduler::{RunState, Scheduler};
 
 /// Watches the ticks of a simulated run, none of which is skipped.
@@ -19,10 +19,7 @@ impl Rest {
         may_analyse: bool,
     ) -> Option<End> {
         let entries = run.log.entries.len();
-        let is_at_deadline = run.now() >= run.deadline.get();
-        if is_at_deadline {
-            run.deadline.set(NEVER);
-        }
+        let is_at_deadline = run.take_deadline(run.now());
         let is_resting = self.entries == Some(entries) && !is_at_deadline;
 
         let end = scheduler.tick(run, may_analyse);
