@@ -128,6 +128,10 @@ pub enum Assumption {
     SenderOfDeletion,
     /// One of several servers grants the lock alone.
     IndependentServers,
+    /// A client has used a grant that it released at once.
+    GrantWasUsed,
+    /// The replies of scripts without a text mean what they seem to.
+    MeaningOfReplies,
 }
 
 impl Assumption {
@@ -141,6 +145,14 @@ impl Assumption {
             Assumption::IndependentServers => {
                 "This assumes that each server grants the lock alone. If they vote, as in Redlock, this attempt \
                  never held it. If they do not, diagnose each log by itself."
+            }
+            Assumption::GrantWasUsed => {
+                "This assumes that the client has used the lock. It released at once, as one does that rejects a \
+                 grant whose deadline has passed. If this recurs, compare the clocks of client and server."
+            }
+            Assumption::MeaningOfReplies => {
+                "This assumes what the replies of scripts mean, because their texts are missing. Record after \
+                 SCRIPT FLUSH."
             }
         }
     }

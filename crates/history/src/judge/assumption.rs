@@ -1,9 +1,11 @@
 //! Which errors rest on a guess alone.
 
 use super::Judge;
+use crate::NEVER;
 use crate::cause::{Cause, Severity};
+use crate::classify::roles::PLAIN;
 use crate::report::{Assumption, Incident};
-use crate::shadow::state::{Lease, NodeLease};
+use crate::shadow::state::{CLEAN_UP_WITHIN, Lease, NodeLease};
 
 impl Judge<'_> {
     /// The guess without which an incident would be no error.
@@ -12,9 +14,37 @@ impl Judge<'_> {
             None
         } else if self.may_lack_majority() {
             Some(Assumption::IndependentServers)
+        } else if self.rests_on_sender(incident.cause) {
+            Some(Assumption::SenderOfDeletion)
+        } else if self.may_have_rejected_grant(incident) {
+            Some(Assumption::GrantWasUsed)
         } else {
-            self.rests_on_sender(incident.cause).then_some(Assumption::SenderOfDeletion)
+            self.rests_on_unknown_script(incident).then_some(Assumption::MeaningOfReplies)
         }
+    }
+
+    /// Whether the failed command may be the clean-up of an attempt that has reached the server after its own deadline.
+    /// Its key has then expired at once. A recording hides a deadline in the past, so the key seems to have none.
+    fn may_have_rejected_grant(&self, incident: &Incident) -> bool {
+        let is_cleaned_up = |copy: &NodeLease| {
+            let failure = copy.problems().failure.as_ref();
+            let is_prompt =
+                failure.is_some_and(|it| it.command.mark.at - copy.first.at < CLEAN_UP_WITHIN);
+            let is_hidden = copy.ttl == NEVER && self.lease.acquired_by != Some(PLAIN);
+            is_prompt && copy.renewals.count == 0 && (copy.ttl <= 0 || is_hidden)
+        };
+        let has_no_culprit = matches!(
+            incident.cause,
+            Cause::GoneEarly | Cause::ExpiredNobodyHolds | Cause::ServerStalled
+        );
+        has_no_culprit && self.lease.stored_copies().all(is_cleaned_up)
+    }
+
+    /// Whether a key only seems to have vanished by the replies of scripts that we cannot read. No command and no TTL
+    /// confirms such a loss, and a release that was sent twice, or an inverted reply, looks the same.
+    fn rests_on_unknown_script(&self, incident: &Incident) -> bool {
+        let log = &self.key.log;
+        incident.cause == Cause::GoneEarly && log.has_replies && log.has_unknown_scripts
     }
 
     /// Whether this may be the attempt of a Redlock client that has reached only one server, and so never had the lock.

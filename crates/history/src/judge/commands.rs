@@ -4,7 +4,7 @@ use super::Judge;
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::Role;
 use crate::report::{Evidence, Incident, Meaning};
-use crate::shadow::state::{Certainty, HolderCommand, NodeLease, ROUND};
+use crate::shadow::state::{CLEAN_UP_WITHIN, Certainty, HolderCommand, NodeLease, ROUND};
 
 impl Judge<'_> {
     /// The release at this node and the first renewal after it, if the two have raced. Their roles may have been
@@ -42,7 +42,12 @@ impl Judge<'_> {
                 Meaning::RenewalFailed
             };
             let lines = [(release.mark, Meaning::Released), (renewal.mark, meaning)];
-            let is_own_release = copy.problems().suspect.is_none() && !self.key.habits.shares_token;
+            // A renewal that races with its release follows it closely.
+            let may_be_late_clean_up =
+                self.lease.reuses_token() && renewal.mark.at - release.mark.at > CLEAN_UP_WITHIN;
+            let is_own_release = copy.problems().suspect.is_none()
+                && !self.key.habits.shares_token
+                && !may_be_late_clean_up;
             let are_roles_known = self.has_known_role(&renewal, Role::Renew)
                 && self.has_known_role(&release, Role::Release);
             let is_seen = renewal.is_proved && is_own_release && are_roles_known;
@@ -73,7 +78,7 @@ impl Judge<'_> {
     }
 
     /// Reports a renewal or release that the server answered with an error such as `OOM` or `READONLY`, instead of
-    /// running it. The reply proves the incident.
+    /// running it. The reply proves the incident, unless the script may be a mere query.
     pub(super) fn rejection(&self) -> Option<Incident> {
         self.at_enough_nodes(|copy| {
             let command = copy.problems().rejection?;
@@ -83,7 +88,7 @@ impl Judge<'_> {
                 Meaning::ReleaseFailed
             };
             Some(Incident {
-                is_seen: true,
+                is_seen: self.role_and_is_known(&command).1,
                 ..self.incident(Cause::WriteRefused, copy, &[(command.mark, meaning)])
             })
         })

@@ -36,6 +36,37 @@ impl Judge<'_> {
             .then(|| self.join(incidents))?
     }
 
+    /// Reports a lease that has expired at a majority of the nodes, while its holder went on at the others. No command
+    /// of it has failed in the logs, because none has reached that majority. A node counts only if its log goes on
+    /// beyond the expiry.
+    pub(super) fn loss_out_of_reach(&self) -> Option<Incident> {
+        if self.quorum == 1 || !self.is_held {
+            return None;
+        }
+        let last_renewal = |copy: &NodeLease| copy.last_renewal.map(|_| copy.last_write);
+        let released = self.lease.copies.iter().filter_map(|copy| Some(copy.release?.mark));
+        let (last, meaning) = match released.min_by_key(|mark| mark.at) {
+            Some(release) => (release, Meaning::Released),
+            None => {
+                let renewals = self.lease.copies.iter().filter_map(last_renewal);
+                (renewals.max_by_key(|mark| mark.at)?, Meaning::Renewed)
+            }
+        };
+        self.at_enough_nodes(|copy| {
+            let node = self.node(copy);
+            let has_expired = copy.expires + TOLERANCE < last.at.min(node.stats.last)
+                && copy.gone_at.is_none_or(|at| at == copy.expires)
+                && !node.has_gap_after(copy.last_write);
+            has_expired.then(|| {
+                let second = self.second_holder(last.at);
+                let ending =
+                    Ending::Expired(Expiry { was_taken: second.is_some(), ..Expiry::default() });
+                let lines = [(copy.last_write, Meaning::Renewed), (last, meaning)];
+                self.incident(self.cause(copy, ending), copy, &lines).with_second_holder(second)
+            })
+        })
+    }
+
     /// The next holder, if it got the lock by `deadline` while this lease was not released.
     pub(super) fn second_holder(&self, deadline: i64) -> Option<&SecondHolder> {
         let (_, second) = self.lease.successor.as_deref()?;

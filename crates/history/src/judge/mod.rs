@@ -97,6 +97,9 @@ impl<'a> Judge<'a> {
                 incidents.extend(self.unchecked_store());
             }
         }
+        if is_lock && !has_error(&incidents) {
+            incidents.extend(self.loss_out_of_reach());
+        }
         if !self.lease.is_lost && incidents.iter().all(|it| it.second_holder.is_none()) {
             incidents.extend(self.two_primaries());
         }

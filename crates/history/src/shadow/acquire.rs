@@ -220,7 +220,11 @@ impl KeyView<'_> {
         });
         // On another primary, the same short value is that of another client.
         let is_same_client = lease.has_unique_token() || !self.is_on_independent_nodes();
-        is_same_client && (lease.is_open() || is_recent)
+        // While the key was known at one node only, a grant there passed for a majority.
+        let was_minority = lease.stored_copies().count() < self.quorum.max(2)
+            && lease.copies.iter().all(|copy| copy.expires < self.mark.at);
+        let is_held = lease.is_open() && !was_minority;
+        is_same_client && (is_held || is_recent)
     }
 
     /// Excuses a renewal that has failed just before this attempt with the same token, since some clients "renew, or

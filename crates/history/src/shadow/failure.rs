@@ -39,7 +39,10 @@ impl KeyView<'_> {
     fn is_failure_expected(&mut self, id: LeaseId, role: Role) -> bool {
         let now = self.mark.at;
         let may_precede_attempt = self.key.habits.renews_first && role == Role::Renew;
-        let releases = self.leases.all[id].copies.iter().filter_map(|copy| copy.release);
+        let copies = self.leases.all[id].copies.iter();
+        // A release with a suspect may yet turn out to be another's, once the holder's own reaches that node.
+        let releases =
+            copies.filter_map(|copy| copy.release.filter(|_| copy.problems().suspect.is_none()));
         let released = releases.filter(|it| it.has_succeeded).map(|it| it.mark.at).min();
         let copy = self.copy(id);
         // The holder had released at another node before this one lost the key. Its release is slow to arrive here, or
@@ -124,12 +127,14 @@ impl KeyView<'_> {
 impl NodeLease {
     /// Takes back earlier failures, because the command `success` has found the token. A renewal or release that failed
     /// before was then refused by the server, and did not miss its key. Returns whether there was such a failure.
-    pub(super) fn retract_failures(&mut self, success: HolderCommand) -> bool {
+    /// If the lock `was_taken` by another client in between, the failure stands, and `success` has stored the key again.
+    pub(super) fn retract_failures(&mut self, success: HolderCommand, was_taken: bool) -> bool {
         if success.is_proved && !self.is_acquired_late {
             self.release.take_if(|release| !release.has_succeeded);
         }
         self.forget_failed_query();
-        let has_failed = self.has_failed();
+        let was_displaced = was_taken && self.problems().loss.is_some();
+        let has_failed = self.has_failed() && !was_displaced;
         if has_failed {
             let problems = self.problems_mut();
             problems.refusals = None;

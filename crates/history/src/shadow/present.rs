@@ -265,8 +265,11 @@ impl KeyView<'_> {
         certainty: Certainty,
     ) {
         let mark = self.mark;
+        let successor = self.leases.all[id].successor.as_deref();
+        let rival = successor.and_then(|(id, _)| self.leases.all.get(*id)?.at(mark.node));
+        let was_taken = rival.is_some_and(NodeLease::is_proved);
         let copy = self.copy(id);
-        let has_recovered = copy.retract_failures(command);
+        let has_recovered = copy.retract_failures(command, was_taken);
         if command.role == Role::Renew && copy.release.is_none() {
             copy.note_renewal(mark.at);
         }

@@ -290,6 +290,8 @@ impl KeyView<'_> {
         if self.key.holder == Some(id) || lease.copies.iter().filter(counts).count() < self.quorum {
             return;
         }
+        // What has failed before the lease had a majority has not cost it one.
+        lease.is_lost &= lease.had_majority || is_learned_late;
         lease.had_majority = true;
         self.key.signs.grants = self.key.signs.grants.saturating_add(1);
         lease.predecessor = self.key.holder.replace(id);

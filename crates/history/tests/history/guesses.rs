@@ -48,6 +48,41 @@ fn one_of_three_servers_grants_a_lock_only_if_something_shows_that() {
 }
 
 #[test]
+fn a_grant_past_its_deadline_is_an_error_only_if_it_was_used() {
+    let released_at = |ms| {
+        let grant = "5000 a EVALSHA t 1 k $ 1700000002000 | SET k $ NX PXAT 1700000002000";
+        named(&format!("{HEALTHY}; {grant}; {ms} a unlock!"))
+    };
+    assert_only_possible(&released_at(5_001), Assumption::GrantWasUsed);
+    assert_eq!(released_at(6_000).failures(&[]), 1);
+    // So short a TTL is a mistake of its unit, and the client has relied on it.
+    let short = named(&format!("{HEALTHY}; 5000 a SET k $ NX PX 10; 5050 a unlock!"));
+    assert_eq!(short.failures(&[]), 1);
+}
+
+#[test]
+fn the_replies_of_unknown_scripts_do_not_prove_that_a_key_has_vanished() {
+    let start = "0 a SET k $ NX PX 1000 => 1; 300 a EVALSHA r 1 k $ 1000 => 1";
+    let renewed_at = |ms| named(&format!("{start}; {ms} a EVALSHA r 1 k $ 1000 => 0"));
+    assert_only_possible(&renewed_at(600), Assumption::MeaningOfReplies);
+    assert_eq!(renewed_at(2_000).failures(&[]), 1);
+}
+
+#[test]
+fn a_late_renewal_is_not_seen_if_an_earlier_attempt_may_have_sent_the_release() {
+    let lock = "SET k token-of-a NX PX 1000";
+    let seen = |start: &str, renewal: u64| {
+        let release = "EVALSHA u 1 k token-of-a | GET k | DEL k";
+        let renewal = format!("{renewal} a:4 EVALSHA r 1 k token-of-a 1000 | GET k");
+        let steps = format!("{HEALTHY}; {start}; 2000 a:2 {lock}; 2040 a:3 {release}; {renewal}");
+        let causes = found(&named(&steps));
+        causes.iter().any(|it| it.0 == Cause::RenewalAfterOwnRelease && it.2 > 0)
+    };
+    let denied = format!("100 b lock; 200 a:1 {lock}; 300 b unlock");
+    assert!(seen("100 x PING", 2_500) && seen(&denied, 2_041) && !seen(&denied, 2_500));
+}
+
+#[test]
 fn a_key_is_stuck_only_if_a_client_has_waited_for_it() {
     let start = "0 a SETNX k 1700000001000; 10 a DEL k; 100 a SETNX k 1700000001100";
     let attempt = "b SETNX k 1700000009000";

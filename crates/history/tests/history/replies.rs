@@ -302,3 +302,13 @@ fn a_stored_recording_of_version_1_is_read_whole() {
     );
     assert_eq!((report.keys[0].ttls.max, report.unexplained.len()), (300_000, 0));
 }
+
+#[test]
+fn a_renewal_that_stores_the_key_again_does_not_hide_a_second_holder() {
+    let (renew, unlock) = ("SET lock $ IFEQ $ PX 1000", "DELEX lock IFEQ $");
+    let steps = format!(
+        "100 a SET lock $ NX PX 1000 => 1; 300 b SET lock $ NX PX 1000 => 1; 310 a {renew} => nil; \
+         320 b {unlock} => 1; 600 a {renew} => 1; 700 a {unlock} => 1"
+    );
+    assert_eq!(causes(&report(&steps)), [GoneEarly]);
+}

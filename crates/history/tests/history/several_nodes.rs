@@ -140,3 +140,61 @@ fn an_attempt_that_one_node_gets_twice_is_no_second_client() {
     assert!(is_accused([&twice, &twice, &twice]));
     assert!(is_accused([&twice, &twice, &once]));
 }
+
+#[test]
+fn a_holder_that_reaches_only_a_minority_loses_its_lease() {
+    let silent = "3000 x PING";
+    for (last, is_lost) in
+        [("1500 a renew", true), ("1500 a unlock", true), ("900 a unlock", false)]
+    {
+        let reached = format!("700 a renew; {last}");
+        let has_expired = |report: Report| found(&report).contains(&(ExpiredNobodyHolds, 1, 0));
+        assert_eq!(has_expired(report([silent, &reached, silent])), is_lost, "{last}");
+        assert!(!has_expired(report([&reached, &reached, silent])), "{last}");
+        // Logs that have ended, or have a gap, may lack the renewals.
+        for other in ["200 x PING", "OK; 3000 x PING"] {
+            assert!(!has_expired(report([other, &reached, other])), "{last}; {other}");
+        }
+    }
+}
+
+#[test]
+fn grants_that_never_overlap_are_no_majority() {
+    let logs = [
+        "0 x PING; 2100 a lock; 2200 a unlock",
+        "0 x PING; 3600 a lock; 3601 a unlock",
+        "0 a lock; 2200 a unlock!",
+    ];
+    let logs = logs.map(|steps| log(&format!("{steps}; 5000 h lock; 5010 h renew; 5020 h unlock")));
+    assert_eq!(read(&logs, Options::default()).failures(&[]), 0);
+}
+
+#[test]
+fn a_slow_attempt_does_not_lose_the_majority_that_it_gets_later() {
+    let slow = "5110 a lock; 5120 a unlock";
+    let report = crate::redlock([slow, slow, "100 a lock; 5100 a unlock!"]);
+    assert_eq!(found(&report), []);
+}
+
+#[test]
+fn a_late_attempt_at_the_last_node_belongs_to_a_lease_that_has_expired() {
+    let early = "100 a lock; 3100 a renew!";
+    let report = crate::redlock([early, early, "3000 a lock; 3100 a renew"]);
+    assert_eq!(found(&report), [(ExpiredNobodyHolds, 1, 1)]);
+}
+
+#[test]
+fn a_late_clean_up_costs_the_lease_in_whatever_order_it_reaches_the_nodes() {
+    let steps = |late: u64, release: u64| {
+        let (lock, unlock) = ("SET k token-of-a NX PX 1000", "EVALSHA u 1 k token-of-a | GET k");
+        format!(
+            "100 b lock; 110 a:1 {lock}; 120 b unlock; 2000 a:2 {lock}; \
+             {late} a:1 {unlock} | DEL k; {release} a:2 {unlock}"
+        )
+    };
+    for (late, release) in [([0, 1, 2], [0, 1, 2]), ([0, 1, 2], [2, 1, 0])] {
+        let report =
+            crate::redlock([0, 1, 2].map(|it| steps(2_040 + late[it], 2_700 + release[it])));
+        assert_eq!(found(&report), [(DeletedByLateCleanup, 1, 0)], "{release:?}");
+    }
+}
