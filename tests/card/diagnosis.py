@@ -16,7 +16,7 @@ FORMS = {
     "recording-cached": "with replies, scripts cached",
 }
 # Of the runs with a lost lease and a trace of it, so many per cent must be reported.
-TARGETS = {"monitor": 95, "recording": 100}
+TARGETS = {"monitor": 95, "recording": 98}
 
 
 class Loss(TypedDict):

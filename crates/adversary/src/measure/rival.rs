@@ -1,5 +1,7 @@
 //! The commands by which another instance of the program would have done what the runtime does with `RESTORE`.
 
+use leasehold_history::Reply;
+
 use super::LoggedRun;
 use super::commands::{Command, Words, is, key_in, lines, sent_for};
 use super::traffic::Rival;
@@ -44,7 +46,13 @@ impl Instance {
         let release = effects.find(|request| request.effect() == Effect::Removed).map(sent);
         let key = acquisition.iter().find_map(|command| key_in(command, first)).cloned();
         let key = key.ok_or("the request that has created the rival's key was not kept")?;
-        Ok(Instance { acquisition, release: release.unwrap_or_default(), key })
+        // A rival who leaves must not seem to have lost its key, even if the program never releases.
+        let release = release.unwrap_or_else(|| {
+            let words = vec![b"DEL".to_vec(), key.clone()];
+            let reply = Some((0, Reply::One));
+            vec![Command { words, reply, shown: None, ..acquisition[0].clone() }]
+        });
+        Ok(Instance { acquisition, release, key })
     }
 
     pub(super) fn commands(&self, rival: &Rival) -> Vec<Command> {

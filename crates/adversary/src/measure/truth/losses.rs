@@ -85,7 +85,7 @@ impl Scene<'_> {
         self.is_majority(left.map(|stay| stay.node))
     }
 
-    /// Whether anybody was there to lose the lease: a grant may be unheard, and a holder dead.
+    /// Whether anybody was there to lose the lease: a grant may be unheard, and a holder dead or done.
     fn believes(&self, holder: Owner, last: &Stay) -> bool {
         let is_killed = self.log.entries.iter().any(|Entry { at, event, .. }| {
             *at < last.until && matches!(event, Event::Fault { fault: Fault::Kill, .. })
@@ -94,8 +94,16 @@ impl Scene<'_> {
         // A later try with the same token may adopt the key.
         let has_renewed =
             self.requests().any(|ran| (ran.sender, ran.role) == (holder, Role::Renew));
+        // A release that works at one server shows that the holder was done, even if others have just lost the key.
+        let is_done = self.requests().any(|ran| {
+            (ran.sender, ran.role, ran.request.effect()) == (holder, Role::Release, Effect::Removed)
+                && ran.request.arrived < last.until
+                && self.stays_of(holder).all(|stay| !self.is_late(ran, stay))
+        });
         holder == Owner::Rival
-            || !is_killed && (has_renewed || self.is_majority(heard.map(|stay| stay.node)))
+            || !is_killed
+                && !is_done
+                && (has_renewed || self.is_majority(heard.map(|stay| stay.node)))
     }
 
     /// What a holder has sent about its lease from a time on.
@@ -133,13 +141,20 @@ impl Scene<'_> {
                 let is_plain = usage.is_some_and(|usage| !usage.has_token);
                 let has_no_token =
                     (is_plain || by.request.token.is_none()) && cause != Cause::Overwritten;
-                (
-                    cause,
-                    [Cause::GoneEarly]
-                        .into_iter()
-                        .chain(has_no_token.then_some(Cause::DeletedByThirdParty))
-                        .collect(),
-                )
+                // If the attempt that it cleans up has never run, this looks like the holder's own release.
+                let grant = stay.grant.map(|grant| &self.storage.requests[grant]);
+                let looks_like_own = grant.is_some_and(|grant| {
+                    let mut earlier = self.requests().filter(|ran| ran.at < grant.at);
+                    by.request.token == grant.request.token
+                        && !earlier.any(|ran| {
+                            (ran.request.node, ran.request.token) == (stay.node, by.request.token)
+                        })
+                });
+                let vaguer = [Cause::GoneEarly]
+                    .into_iter()
+                    .chain(has_no_token.then_some(Cause::DeletedByThirdParty))
+                    .chain(looks_like_own.then_some(Cause::RenewalAfterOwnRelease));
+                (cause, vaguer.collect())
             }
         };
         Fact {
@@ -204,18 +219,16 @@ impl Scene<'_> {
 
     /// When and where the runtime has answered a renewal or a release with an error.
     pub(super) fn faked_errors(&self) -> impl Iterator<Item = (Micros, usize)> {
+        self.refusals(&[Role::Renew, Role::Release])
+    }
+
+    /// When and where the runtime has answered a request in one of these roles with an error.
+    pub(super) fn refusals(&self, roles: &[Role]) -> impl Iterator<Item = (Micros, usize)> {
         self.log.entries.iter().filter_map(|Entry { at, event, .. }| {
-            let Event::Fault {
-                fault: Fault::Refusal,
-                role: Role::Renew | Role::Release,
-                node,
-                key,
-                ..
-            } = event
-            else {
+            let Event::Fault { fault: Fault::Refusal, role, node, key, .. } = event else {
                 return None;
             };
-            Some((*at, (*node)?)).filter(|_| key == self.key)
+            Some((*at, (*node)?)).filter(|_| key == self.key && roles.contains(role))
         })
     }
 }

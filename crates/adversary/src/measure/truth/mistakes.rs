@@ -9,6 +9,7 @@ use super::storage::{Ending, Owner, Ran, Stay};
 use super::{Fact, Scene};
 use crate::Role;
 use crate::log::{Effect, End, Micros, NEVER};
+use crate::measure::commands::is;
 
 /// A hold of more TTLs is long.
 const LONG_HOLD: Micros = 2;
@@ -45,6 +46,7 @@ impl Scene<'_> {
             let nodes = self.faked_errors().map(|(_, node)| node);
             Fact::new(Cause::WriteRefused, self.key, at, self.costs_majority(nodes))
         }));
+        facts.extend(self.other_refusals());
         facts.extend(self.holders().into_iter().flat_map(|holder| self.of_holder(holder)));
         facts.extend(self.without_ttl());
         facts.extend(self.vacancies());
@@ -57,6 +59,21 @@ impl Scene<'_> {
         let denied = self.requests().find(|ran| ran.is_denied() && Some(ran.at) > last_grant);
         facts.extend(denied.map(|ran| Fact::new(Cause::Contention, self.key, ran.at, false)));
         facts
+    }
+
+    /// What else the requests show that the runtime has refused. No server has run them, so they need no finding.
+    fn other_refusals(&self) -> impl Iterator<Item = Fact> {
+        let release = self.requests().find(|ran| matches!(ran.role, Role::Release | Role::Cleanup));
+        let late_renewal =
+            self.refusals(&[Role::Renew]).find(|(at, _)| release.is_some_and(|ran| ran.at < *at));
+        // A lock may check its token with a write, such as `SET IFEQ`.
+        let has_write_as_check = self.commands.iter().any(|command| {
+            is(&command.words[0], "SET") && command.words.iter().any(|word| is(word, "IFEQ"))
+        });
+        let write = self.refusals(&[Role::Check]).find(|_| has_write_as_check);
+        [(Cause::RenewalAfterOwnRelease, late_renewal), (Cause::WriteRefused, write)]
+            .into_iter()
+            .filter_map(|(cause, refusal)| Some(Fact::new(cause, self.key, refusal?.0, false)))
     }
 
     /// What has stood in the way of requests while nobody held the lock. These facts need no finding, because a short

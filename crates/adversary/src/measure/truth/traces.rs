@@ -87,7 +87,7 @@ impl Scene<'_> {
             .clone()
             .filter(|ran| ran.request.error.as_deref() != Some("NOSCRIPT"))
             .filter(|ran| !self.is_already_released(ran));
-        let is_plain = is_late || run.clone().any(|ran| self.fails_check(holder, ran));
+        let has_failed_check = run.clone().any(|ran| self.fails_check(holder, ran));
         let has_other_calls =
             run.clone().any(|ran| !self.looks.healthy_calls.contains(&calls(ran, self.commands)));
         let has_other_reply =
@@ -103,8 +103,12 @@ impl Scene<'_> {
         Loss {
             is_rivals: holder == Owner::Rival,
             has_sequel: successor.is_some() || returns.count() > 0,
-            in_monitor: is_plain || has_other_calls || successor.is_some_and(is_shown),
-            in_recording: is_plain || has_other_reply || successor.is_some(),
+            in_monitor: is_late
+                || has_failed_check
+                || has_other_calls
+                || successor.is_some_and(is_shown),
+            // Some scripts answer a failed check as they do a success.
+            in_recording: is_late || has_other_reply || successor.is_some(),
         }
     }
 
