@@ -13,7 +13,7 @@
     reason = "a bench prints its table, and fails by panicking"
 )]
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::Instant;
 use std::{env, fs};
@@ -63,9 +63,7 @@ fn test(program: &Path, options: &[&str]) -> (f64, Vec<String>) {
 
 fn main() -> ExitCode {
     let runs = env::var("RUNS").map_or(1, |runs| runs.parse().expect("RUNS is a number"));
-    let built = env::current_exe().expect("the path of the bench").with_file_name("../leasehold");
-    let program = env::var_os("LEASEHOLD").map_or(built, PathBuf::from);
-    let program = std::path::absolute(program).expect("the path of the program");
+    let program = leasehold_benches::measure::program();
     let (in_virtual, in_real): (Vec<f64>, Vec<f64>) = (0..runs)
         .map(|_| {
             let (in_virtual, virtual_verdicts) = test(&program, &["--virtual-time"]);
@@ -79,7 +77,7 @@ fn main() -> ExitCode {
         first: format!("{:.0} s", median(&in_virtual)),
         second: format!("{:.0} s", median(&in_real)),
         ratios: in_virtual.iter().zip(&in_real).map(|(first, second)| first / second).collect(),
-        target: Target::AtMost(1.0 / 6.0),
+        target: Target::AtMost(0.166),
     };
     println!("{}\n{row}", header());
     report::finish("clocks", &[row])

@@ -124,8 +124,7 @@ fn compare(name: String, pairs: impl Iterator<Item = (f64, f64)>, unit: &str, at
 
 fn main() -> ExitCode {
     let runs = env::var("RUNS").map_or(3, |runs| runs.parse().expect("RUNS is a number"));
-    let built = env::current_exe().expect("the path of the bench").with_file_name("../leasehold");
-    let program = env::var("LEASEHOLD").unwrap_or_else(|_| built.display().to_string());
+    let program = leasehold_benches::measure::program().display().to_string();
     let log = tempfile::NamedTempFile::new().expect("a temporary file");
     let mut rows = Vec::new();
     println!("{}", header());

@@ -107,8 +107,7 @@ fn run(program: &str) -> [Vec<f64>; 2] {
 
 fn main() -> ExitCode {
     let runs = env::var("RUNS").map_or(5, |runs| runs.parse().expect("RUNS is a number"));
-    let built = env::current_exe().expect("the path of the bench").with_file_name("../leasehold");
-    let program = env::var("LEASEHOLD").unwrap_or_else(|_| built.display().to_string());
+    let program = leasehold_benches::measure::program().display().to_string();
     let runs: Vec<[Vec<f64>; 2]> = (0..runs).map(|_| run(&program)).collect();
     let figures: [(&str, fn(&[f64]) -> f64, Target); 3] = [
         ("median", median, Target::AtMost(1.1)),

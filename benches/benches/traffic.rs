@@ -208,9 +208,7 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let count = env::var("RUNS").map_or(3, |runs| runs.parse().expect("RUNS is a number"));
-    let built = env::current_exe().expect("the path of the bench").with_file_name("../leasehold");
-    let program = env::var_os("LEASEHOLD").map_or(built, Into::into);
-    let program = program.canonicalize().expect("the program exists");
+    let program = leasehold_benches::measure::program();
     let mut rows = Vec::new();
     println!("{}", header());
     for (name, load) in loads {

@@ -2,11 +2,23 @@
 
 use std::fmt;
 use std::fs;
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Instant;
 
 use rustix::param::clock_ticks_per_second;
 use rustix::time::{ClockId, clock_gettime};
+
+/// The `leasehold` to measure: the one that `LEASEHOLD` names, or else the optimized build.
+///
+/// # Panics
+/// If it does not exist.
+pub fn program() -> PathBuf {
+    let built =
+        std::env::current_exe().expect("the path of the bench").with_file_name("../leasehold");
+    let program = std::env::var_os("LEASEHOLD").map_or(built, PathBuf::from);
+    program.canonicalize().expect("the program exists; run `cargo build --release`")
+}
 
 /// The size and the cost of one search. For the simulator, `unique` is the number of seeds and
 /// `generated` the number of events.

@@ -128,7 +128,8 @@ def answer(questions: int, main: int) -> None:
         threads = {thread.native_id: thread.ident for thread in threading.enumerate()}
         threads[os.getpid()] = main
         frame = sys._current_frames().get(threads.get(int(subject.split()[1])) or 0)
-        note(subject, own_frame(frame), bool(frame and is_librarys_thread(frame)))
+        own = own_frame(frame)
+        note(subject, own, bool(frame and not own and is_librarys_thread(frame)))
 
 
 def listen(start: Callable[..., int] = _thread.start_new_thread) -> None:
