@@ -47,7 +47,10 @@ pub(super) struct Driver {
     pub(super) questions: RefCell<Option<Questions>>,
     /// Whether nothing has happened since the last tick, and the scheduler's deadline is far. Nobody polls meanwhile.
     /// A run in real time never rests, because its ticks also measure the stalls of the machine.
-    pub(super) is_resting: watch::Sender<bool>,
+    is_resting: watch::Sender<bool>,
+    /// Whether anything has happened since the last tick. Those who poll the scheduler need a whole tick without that, to
+    /// see it and to name their deadlines.
+    was_stirred: Cell<bool>,
 }
 
 impl Driver {
@@ -68,6 +71,7 @@ impl Driver {
             parking: RefCell::default(),
             questions: RefCell::default(),
             is_resting: watch::Sender::new(false),
+            was_stirred: Cell::new(false),
         }
     }
 
@@ -95,6 +99,7 @@ impl Driver {
 
     /// Ends a rest, because something has happened that the scheduler may react to.
     pub(super) fn stir(&self) {
+        self.was_stirred.set(true);
         self.is_resting.send_if_modified(std::mem::take);
     }
 
@@ -159,7 +164,6 @@ impl Driver {
             let is_at_deadline = is_virtual && self.run.borrow().take_deadline(now);
             let may_analyse = now >= next_analysis || is_at_deadline;
             let may_rest = self.update(|scheduler, run| {
-                let entries = run.log.entries.len();
                 if order.timeout_grows && now > order.timeout {
                     order.timeout =
                         limits::timeout(order.timeout, limits::leading_ttl_in(&run.log));
@@ -178,15 +182,15 @@ impl Driver {
                 {
                     run.end(reason);
                 }
-                !run.needs_tick.take() && run.log.entries.len() == entries
+                !run.needs_tick.take() && run.actions.is_empty()
             });
             if may_analyse {
                 let share = if is_virtual { now / VIRTUAL_ANALYSIS_SHARE } else { 0 };
                 next_analysis =
                     now + (ANALYSIS_SHARE * (self.now() - now)).max(ANALYSIS_INTERVAL).max(share);
             }
-            // After a deadline, whoever polls the scheduler needs a tick in which to learn the next one.
-            if is_virtual && may_rest && !is_at_deadline {
+            let has_news = self.was_stirred.take() || is_at_deadline;
+            if is_virtual && may_rest && !has_news {
                 let deadline = self.run.borrow().deadline.get();
                 // Oracles name no deadline. Their analysis only ends a run early, so it can wait a little for an event.
                 self.rest_before(deadline.min(next_analysis + 2 * SECOND)).await;

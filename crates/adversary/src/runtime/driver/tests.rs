@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use tokio::task::{LocalSet, spawn_local};
 
 use super::{Driver, TICK};
-use crate::log::{End, Micros, SECOND};
+use crate::log::{End, Event, Micros, SECOND};
 use crate::runtime::tests::order;
 use crate::scheduler::{RunState, Scheduler};
 
@@ -38,7 +38,9 @@ struct Waiting {
     ticks: Rc<RefCell<usize>>,
 }
 
-const LENGTH: Micros = 10 * SECOND;
+const LENGTH: Micros = 15 * SECOND;
+/// So long after an event, or after a time of its tick, the scheduler has something to do.
+const FOLLOW_UP: Micros = SECOND;
 
 impl Scheduler for Waiting {
     fn wake(&mut self, run: &mut RunState) {
@@ -49,7 +51,13 @@ impl Scheduler for Waiting {
 
     fn tick(&mut self, run: &mut RunState, _: bool) -> Option<End> {
         *self.ticks.borrow_mut() += 1;
-        self.in_tick.borrow_mut().poll(run);
+        let mut in_tick = self.in_tick.borrow_mut();
+        let before = in_tick.times.len();
+        in_tick.poll(run);
+        if in_tick.times.len() < before {
+            self.in_wake.borrow_mut().times.push(run.now() + FOLLOW_UP);
+            run.wake_at(run.now());
+        }
         run.is_past(LENGTH).then_some(End::Decided)
     }
 }
@@ -59,6 +67,18 @@ async fn hold(driver: Rc<Driver>, alarms: Rc<RefCell<Alarms>>) {
     while let Some(at) = driver.update(|_, run| alarms.borrow_mut().poll(run).then(|| run.soon())) {
         driver.poll_at(at).await;
     }
+}
+
+/// Logs two events with a gap. The scheduler reacts to the second as it does when it injects a pause.
+async fn happen(driver: Rc<Driver>, (at, gap): (Micros, Micros), in_wake: Rc<RefCell<Alarms>>) {
+    driver.sleep_until(at).await;
+    driver.update(|_, run| run.record(0, Event::Connected));
+    driver.sleep_until(at + gap).await;
+    driver.update(|_, run| {
+        run.record(0, Event::Connected);
+        in_wake.borrow_mut().times.push(run.now() + FOLLOW_UP);
+        run.wake_at(run.now());
+    });
 }
 
 /// Lets the clock leap, as it does when a thread computes. Several timers then fire at once.
@@ -79,6 +99,7 @@ proptest! {
         in_tick in times(),
         in_wake in times(),
         in_hold in times(),
+        events in prop::collection::vec((0..10 * SECOND, TICK / 2..3 * TICK / 2), 0..4),
         steps in prop::collection::vec((1..20_u64, 0..8_u64), 1..5),
     ) {
         let alarms = [in_tick, in_wake, in_hold].map(Alarms::new);
@@ -89,6 +110,9 @@ proptest! {
         LocalSet::new().block_on(&runtime, async {
             let driver = Rc::new(Driver::new(1, 0, Vec::new()));
             driver.began.set(tokio::time::sleep(Duration::ZERO).deadline());
+            for event in events {
+                spawn_local(happen(Rc::clone(&driver), event, Rc::clone(&in_wake)));
+            }
             driver.scheduler.replace(Box::new(Waiting { in_tick, in_wake, ticks: Rc::clone(&ticks) }));
             driver.update(|_, run| run.wake_at(0));
             spawn_local(hold(Rc::clone(&driver), in_hold));
