@@ -40,11 +40,21 @@ impl Judge<'_> {
         has_no_culprit && self.lease.stored_copies().all(is_cleaned_up)
     }
 
-    /// Whether a key only seems to have vanished by the replies of scripts that we cannot read. No command and no TTL
-    /// confirms such a loss, and a release that was sent twice, or an inverted reply, looks the same.
+    /// Whether a key only seems to have vanished by the replies of scripts that we cannot read. Such a script may be no
+    /// grant at all, or a release that was sent twice. Plain grants rule out the first, and a rhythm of renewals both.
     fn rests_on_unknown_script(&self, incident: &Incident) -> bool {
         let log = &self.key.log;
-        incident.cause == Cause::GoneEarly && log.has_replies && log.has_unknown_scripts
+        if incident.cause != Cause::GoneEarly || !log.has_replies || !log.has_unknown_scripts {
+            return false;
+        }
+        let next = self.lease.successor.as_deref().and_then(|(id, _)| self.leases.all.get(*id));
+        let are_grants_plain =
+            next.into_iter().chain([self.lease]).all(|lease| lease.acquired_by == Some(PLAIN));
+        let has_rhythm = self.lease.stored_copies().any(|copy| {
+            let failure = copy.problems().failure.as_ref().filter(|_| copy.renewals.count > 0);
+            failure.is_some_and(|it| it.command.mark.at - it.last_write.at > CLEAN_UP_WITHIN)
+        });
+        !are_grants_plain && !has_rhythm
     }
 
     /// Whether this may be the attempt of a Redlock client that has reached only one server, and so never had the lock.

@@ -62,10 +62,15 @@ fn a_grant_past_its_deadline_is_an_error_only_if_it_was_used() {
 
 #[test]
 fn the_replies_of_unknown_scripts_do_not_prove_that_a_key_has_vanished() {
-    let start = "0 a SET k $ NX PX 1000 => 1; 300 a EVALSHA r 1 k $ 1000 => 1";
-    let renewed_at = |ms| named(&format!("{start}; {ms} a EVALSHA r 1 k $ 1000 => 0"));
-    assert_only_possible(&renewed_at(600), Assumption::MeaningOfReplies);
-    assert_eq!(renewed_at(2_000).failures(&[]), 1);
+    let fails_at = |grant: &str, ms| {
+        let holder = "a EVALSHA r 1 k $ 1000";
+        named(&format!("0 a {grant} => 1; 300 {holder} => 1; {ms} {holder} => 0"))
+    };
+    let script = "EVALSHA t 1 k $ 1000";
+    assert_only_possible(&fails_at(script, 310), Assumption::MeaningOfReplies);
+    for (grant, ms) in [(script, 600), (script, 2_000), ("SET k $ NX PX 1000", 310)] {
+        assert_eq!(fails_at(grant, ms).failures(&[]), 1, "{grant}, {ms}");
+    }
 }
 
 #[test]
