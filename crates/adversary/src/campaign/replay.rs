@@ -6,13 +6,13 @@ use super::Campaign;
 use super::parallel::{both, in_parallel};
 use super::rivals::{rests_on_rival, stale_rival};
 use super::runner::{Player, Progress};
-use super::scenarios::agenda;
+use super::scenarios::{Scenario, agenda};
 use super::tally::{ROUNDS, Tally};
 use crate::log::Events;
 use crate::profile::play::Play;
 use crate::profile::{Exclusion, Fencing};
 use crate::results::{Outcome, Results, Scope, Verdict};
-use crate::{Hazard, Log, PlanFile, Profile, Role};
+use crate::{Fault, Hazard, Log, PlanFile, Profile, Role};
 
 impl<P: Player> Campaign<'_, P> {
     /// Plays saved plans, and gives each an outcome of its own. If short jobs hide the lock's renewals, stalls must
@@ -34,13 +34,32 @@ impl<P: Player> Campaign<'_, P> {
             for run in runs.iter().filter(|run| has_known_renewals(&play, run)) {
                 tally.add(&play.plan, self.judge_fully(&play, run));
             }
-            Ok(self.finish_replay(&play, file.hazard, tally))
+            let outcome = self.finish_replay(&play, file.hazard, tally);
+            let is_clean = outcome.verdict == Verdict::Clean;
+            Ok(is_clean.then(|| self.failure_of_longer_hold(&play)).flatten().unwrap_or(outcome))
         });
         for (index, (file, outcome)) in indices.into_iter().zip(files.iter().zip(outcomes)) {
             let outcome = outcome.unwrap_or_else(|not_checked| not_checked);
             results.outcomes.insert((file.hazard, Scope::Plan(index)), outcome);
         }
         results.profile = profile;
+    }
+
+    /// A wait for the renewer that has a timeout survives the brief hold of a saved plan, and is only half a fix. So this
+    /// also holds the renewal for as long as a whole test does, and returns the outcome if the release then overtakes it.
+    fn failure_of_longer_hold(&self, saved: &Play) -> Option<Outcome> {
+        let hazard = Hazard::RenewalAfterOwnRelease;
+        if !saved.plan.has(Fault::Hold) || saved.wanted != [hazard] {
+            return None;
+        }
+        let agenda = agenda(&saved.profile, saved.lock, self.longest_ttl(&saved.profile));
+        let is_long = |it: &&Scenario| it.plans[0].has(Fault::LongHold);
+        let scenario = agenda.scenarios.iter().find(is_long)?;
+        let mut outcomes = scenario.plans.iter().map(|plan| {
+            self.finish_replay(&scenario.play(&saved.profile, plan), hazard, Tally::default())
+        });
+        let decided = outcomes.find(|it| it.verdict == Verdict::Clean || it.finding.is_some());
+        decided.filter(|it| it.finding.is_some())
     }
 
     /// Plays the first runs of each saved plan, and at the same time the stalls that show whether a lock with short

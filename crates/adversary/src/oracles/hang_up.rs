@@ -25,8 +25,8 @@ pub(super) enum HangUp {
 /// The outcome of a run whose held renewal has timed out before the release could overtake it.
 pub(super) fn timed_out_early() -> Outcome {
     let reason = "the delayed renewal timed out before the work ended";
-    let hint = "give the program's requests a longer timeout in the test";
-    Outcome { is_out_of_reach: true, ..Outcome::not_checked(reason, hint) }
+    let hint = "give the program's requests a longer timeout in the test, or remove a sleep before the release";
+    Outcome::not_checked(reason, hint)
 }
 
 /// The most telling hang-up of a run, if the client has given up on all its held renewals.

@@ -110,10 +110,19 @@ fn a_long_hold_outlasts_a_join_with_a_timeout_but_must_meet_the_end_of_the_job()
     let verdict = |job, step| replay(job, 1, hazard, &[step]).outcome(hazard).verdict;
     let faulty =
         Job { caller: Caller { join_timeout: Some(1_500 * MS), ..Caller::default() }, ..correct() };
-    assert_eq!(verdict(faulty, "hold renew#8"), Verdict::Clean);
+    assert_eq!(verdict(faulty, "hold renew#8"), Verdict::Found);
+    assert_eq!(verdict(correct(), "hold renew#8"), Verdict::Clean);
     assert_eq!(verdict(faulty, "long_hold renew#8"), Verdict::Found);
     assert_eq!(verdict(correct(), "long_hold renew#8"), Verdict::Clean);
     assert_eq!(verdict(impatient(), "long_hold renew#1"), Verdict::Inconclusive);
+}
+
+#[test]
+fn a_renewal_that_times_out_before_the_release_does_not_satisfy_require_all() {
+    let hazard = Hazard::RenewalAfterOwnRelease;
+    let job = Job { timeout: 300 * MS, ..correct() };
+    let outcome = replay(job, 1, hazard, &["hold renew#1"]).outcome(hazard);
+    assert!(outcome.reason.contains("timed out") && !outcome.is_out_of_reach, "{outcome:?}");
 }
 
 #[test]
