@@ -29,7 +29,7 @@ pub(super) struct Settings {
     pub(super) work: Option<String>,
     /// Disturb only these locks, such as 'orders:*'. * is any text, ? one character. Repeat for
     /// each pattern
-    #[arg(long = "key", value_name = "PATTERN", conflicts_with = "replay")]
+    #[arg(long = "key", value_name = "PATTERN")]
     pub(super) keys: Vec<String>,
     /// Report this failure, but do not exit with 1 for it; with FAILURE@PATTERN, only at those
     /// locks. Repeat it, or separate names by commas
@@ -242,9 +242,10 @@ impl Settings {
             if own.is_empty() { other } else { own }
         }
         if !self.replay.is_empty() {
-            // A plan has its own lock and servers.
+            // A plan has its own servers, and also its own lock, unless it is that of a race.
+            let has_check = file.verify.is_some() || file.once.is_some();
             file = Settings {
-                keys: Vec::new(),
+                keys: if has_check { file.keys } else { Vec::new() },
                 require: Vec::new(),
                 explore: None,
                 nodes: None,

@@ -115,12 +115,14 @@ impl Test {
         let locks = of_locks.map(|file| file.lock);
         // A lock without a known key has an empty pattern, and is looked for only if no other is named.
         let are_all_known = locks.clone().all(|pattern| !pattern.is_empty());
+        let locks =
+            locks.filter(|it| !it.is_empty() && (are_all_known || !settings.keys.is_empty()));
         Options {
             harness: settings.harness(),
             fails_fast: false,
             plays_all_holds: false,
             pose: settings.master_name.as_deref().map(Pose::sentinel),
-            keys: locks.filter(|_| are_all_known).chain(settings.keys.clone()).collect(),
+            keys: locks.chain(settings.keys.clone()).collect(),
             command: self.command_line(),
             work: settings.work.clone(),
             servers: self.nodes(),

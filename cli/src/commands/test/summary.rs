@@ -319,6 +319,9 @@ impl<'a> Summary<'a> {
         words.extend(
             settings.allow_server.iter().map(|it| format!("--allow-server {}", shell_argument(it))),
         );
+        // The plan of a race names no lock, and a race may be an error only if one is named.
+        let keys = settings.keys.iter().filter(|_| entry.hazard.is_users_check());
+        words.extend(keys.map(|it| format!("--key={}", shell_argument(it))));
         words.extend(settings.race_options().map(|(name, value)| {
             format!(
                 "--{name}{}{}",

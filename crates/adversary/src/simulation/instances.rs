@@ -48,6 +48,10 @@ fn the_lock_of_a_worker_that_does_one_job_at_a_time_is_seen_before_its_race() {
     assert_eq!(tested.severity(Hazard::VerifyFailed), Some(Severity::Error));
     let replayed = worker(late_write).replaying(tested.plan()).test("worker_in_turn_replayed");
     assert_eq!(replayed.severity(Hazard::VerifyFailed), Some(Severity::Error));
+    // Once the holder has done the work, the other copy no longer asks for the lock.
+    let early_check = "accept, load, if set exit 0, lock, db charge, store, unlock";
+    let tested = worker(early_check).charging_once().test("worker_checks_early");
+    assert_eq!(tested.severity(Hazard::VerifyFailed), Some(Severity::Error));
     let unawaited = "accept, lock, db load, & db store, sleep 100, flag get, unlock, join";
     worker(unawaited).test("worker_without_await").is(Verdict::Found, "needs two instances");
 }

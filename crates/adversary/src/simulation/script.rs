@@ -29,7 +29,7 @@
 //! | `port` | it fails if another copy is running |
 //! | `accept`, `leave` | a web server waits until it has finished the other request, or until that leaves |
 //! | `& ITEM`, `join`, `join MS` | runs an item, or several with `+` between them, on another thread and connection; waits for those, for ever or so long |
-//! | `if CONDITION ITEM` | `denied`, `waited`, `forgotten`; `crowded`, in a control; `elsewhere`, on a further instance; `unset`, if it has loaded 0; `first`, `early` or a number, for that of the run |
+//! | `if CONDITION ITEM` | `denied`, `waited`, `forgotten`; `crowded`, in a control; `elsewhere`, on a further instance; `unset`, if it has loaded 0, and else `set`; `first`, `early` or a number, for that of the run |
 
 use std::rc::Rc;
 
@@ -245,6 +245,7 @@ impl Thread {
             "elsewhere" => self.world.order.harness.has_own_instances() && self.id > 0,
             "forgotten" => !self.world.variables.borrow().contains(&self.proxy()),
             "waited" => self.has_waited,
+            "set" => self.loaded != 0,
             "unset" => self.loaded == 0,
             "first" => self.world.number == 0,
             "early" => self.world.number < EARLY_RUNS,

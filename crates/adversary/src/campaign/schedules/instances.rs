@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use leasehold_history::Severity;
 
-use super::points::HoldPoint;
 use super::reduction::Holds;
 use super::search::{ReasonAndHint, Search};
 use crate::campaign::runner::{Player, Progress};
@@ -20,8 +19,8 @@ pub(super) const ONLY_ONE: &str =
     "let two instances run side by side; if production has only one, add --instances 1";
 const ON_SEVERAL: &str = "What keeps the copies apart must work between instances: use the same key in each, and keep \
     nothing about the lock or the data in memory. If production has only one instance, add --instances 1.";
-const WITHOUT_LOCK: &str = "No lock in Redis was seen, so this is only a warning. If there is one, name it with --key; if \
-    production has only one instance, add --instances 1.";
+const WITHOUT_LOCK: &str = "No lock in Redis was seen to keep a copy out, so this is only a warning. If there is one, \
+    name it with --key; if production has only one instance, add --instances 1.";
 
 /// What each copy has done in a serial run. A request is named without its key, which may differ in each instance.
 pub(super) struct Turns {
@@ -88,10 +87,13 @@ impl<P: Player> Search<'_, P> {
 
     /// Holds each release of a worker's job once, until a key is seen to keep the other copy out. That decides whether a
     /// race between instances is an error, and the search may find such a race before it plays a hold under the lock.
+    /// Then it holds each grant, because a copy that finds the work done may never ask for the lock.
     fn look_for_workers_lock(&mut self, holds: &Holds) {
-        let is_release =
-            |it: &&HoldPoint| holds.call(it).role == Some(Role::Release) && !it.is_reply();
-        for point in holds.points.iter().filter(is_release).filter(|it| it.is_in_every_run) {
+        let points = |role, is_reply| {
+            let points = holds.points.iter().filter(|it| it.is_in_every_run);
+            points.filter(move |it| holds.call(it).role == Some(role) && it.is_reply() == is_reply)
+        };
+        for point in points(Role::Release, false).chain(points(Role::Acquire, true)) {
             let is_open = self.profile.harness.has_queue() && !self.has_lock();
             if is_open && !self.has_played(&point.schedule) {
                 self.execute(point.schedule.clone());
