@@ -28,6 +28,9 @@ const SYMPTOMS_KEPT: usize = 3;
 /// Without a fault, no reply comes later after its request: 2 ms each way, and a timer's rounding.
 const USUAL_ROUND_TRIP_MS: u64 = 5;
 
+/// The reply nil, in both versions of the protocol.
+const NIL: [&[u8]; 2] = [b"$-1\r\n", b"_\r\n"];
+
 /// Runs are compared step by step up to this number, and then only as a whole.
 const MOST_STEPS: usize = 10_000;
 
@@ -160,7 +163,23 @@ impl History {
                 event.is_about_data() || of_locks > LOCK_EVENTS_KEPT
             }
         };
-        self.events.iter().position(may_go).unwrap_or(0)
+        self.oldest_repeated_poll().or_else(|| self.events.iter().position(may_go)).unwrap_or(0)
+    }
+
+    /// A punctual request that has got nil, if its process has later got nil again. The tries of a waiter would otherwise
+    /// push out all else.
+    fn oldest_repeated_poll(&self) -> Option<usize> {
+        let poller = |(at_ms, process, event): &(u64, usize, Event)| match event {
+            Event::Runs { request, reply: Some(reply) } if !request.is_overdue(*at_ms) => {
+                NIL.contains(&reply.as_slice()).then_some(*process)
+            }
+            _ => None,
+        };
+        let pollers = self.events.iter().map(poller).enumerate();
+        let mut repeated = pollers.clone().filter(|(index, process)| {
+            process.is_some() && pollers.clone().skip(index + 1).any(|later| later.1 == *process)
+        });
+        repeated.next().map(|(index, _)| index)
     }
 
     fn add_reply(&mut self, at_ms: u64, process: usize, request: Request, reply: Vec<u8>) {

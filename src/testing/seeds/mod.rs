@@ -125,7 +125,9 @@ where
         NOTED.call_once(|| notes += REAL_CLOCK);
     }
     if variable.is_some() {
-        notes += &format!("note: {SEED_VARIABLE} is set, so only one seed ran\n");
+        notes += &format!(
+            "note: {SEED_VARIABLE} is set, so only one seed ran; to confirm a fix, run them all\n"
+        );
     }
     let _ = std::io::stderr().write_all(notes.as_bytes());
     println!("{coverage}");

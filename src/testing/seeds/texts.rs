@@ -18,15 +18,31 @@ pub(super) fn commands(mut bytes: &[u8]) -> String {
             words.first().is_some_and(|name| name.eq_ignore_ascii_case(command.as_bytes()))
         };
         let (is_login, has_digest) = (is("auth") || is("hello"), is("evalsha"));
+        let calls = words.get(1).filter(|_| is("eval")).and_then(|script| calls_of(script));
         if is_login {
             words.truncate(1);
         } else if has_digest && let Some(digest) = words.get_mut(1) {
             *digest = digest.get(..DIGEST_DIGITS).unwrap_or(digest);
         }
-        commands.push(String::from_utf8_lossy(&words.join(&b' ')).into_owned());
+        let mut texts = Vec::from_iter(words.iter().map(|word| String::from_utf8_lossy(word)));
+        if let Some(calls) = calls {
+            texts[1] = calls.into();
+        }
+        commands.push(texts.join(" "));
         bytes = &bytes[length..];
     }
     commands.join("; ")
+}
+
+/// A script as the commands that it calls, such as `<get, del>`, so that its key and its token fit on the line.
+fn calls_of(script: &[u8]) -> Option<String> {
+    let script = String::from_utf8_lossy(script);
+    let names = script
+        .split("call(")
+        .skip(1)
+        .filter_map(|call| call.trim_start().strip_prefix(['\'', '"'])?.split(['\'', '"']).next());
+    let names = Vec::from_iter(names);
+    (!names.is_empty()).then(|| format!("<{}>", names.join(", ")))
 }
 
 /// The replies to one request. Those that only say that a command is queued are left out.

@@ -21,6 +21,22 @@ where
 }
 
 #[test]
+fn the_tries_of_a_waiter_do_not_push_a_script_and_its_key_out_of_the_report() {
+    let report = report_of(|process| async move {
+        let mut data = connect(&process.redis_url()).await?;
+        let script = "if redis.call('get', KEYS[1]) then return 0 end return redis.call('set', KEYS[1], ARGV[1])";
+        redis::cmd("EVAL").arg((script, 1, "report", "mine")).exec_async(&mut data).await?;
+        for number in 0..40 {
+            redis::cmd("SET").arg(("report", number, "NX")).exec_async(&mut data).await?;
+        }
+        Err("the end".into())
+    });
+    for expected in ["EVAL <get, set> 1 report mine", "SET report 39 NX"] {
+        assert!(report.contains(expected), "{report}");
+    }
+}
+
+#[test]
 fn the_clock_never_jumps_over_a_message() {
     let report = report_of(|process| async move {
         let began = crate::testing::network::now();
