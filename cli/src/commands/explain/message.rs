@@ -4,7 +4,7 @@ use leasehold_failures::log::{Message, Symptom};
 use serde_json::{Value, json};
 
 use super::recipes::RECIPES;
-use super::symptoms::TEST_NODES;
+use super::symptoms::{TEST, TEST_NODES};
 use super::{Entry, add_briefly};
 use crate::report::Report;
 
@@ -17,6 +17,9 @@ pub(super) fn report(message: Message) -> Report<Value> {
 pub(super) fn add(report: &mut Report<Value>, Message { text, libraries, symptom, note }: Message) {
     report.heading(1, format!("\"{text}\", as in {}", libraries.join(" and ")));
     add_causes(report, symptom, note);
+    if symptom.command.starts_with("leasehold diagnose") {
+        report.text(format!("Or provoke it, and see its line in your code: {TEST}"));
+    }
     if let Some((purpose, command)) = step_for_several_servers(libraries) {
         report.text(purpose);
         report.verbatim(command);
