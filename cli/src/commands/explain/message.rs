@@ -4,7 +4,7 @@ use leasehold_failures::log::{Message, Symptom};
 use serde_json::{Value, json};
 
 use super::recipes::RECIPES;
-use super::symptoms::{TEST, TEST_NODES};
+use super::symptoms::TEST_NODES;
 use super::{Entry, add_briefly};
 use crate::report::Report;
 
@@ -17,9 +17,6 @@ pub(super) fn report(message: Message) -> Report<Value> {
 pub(super) fn add(report: &mut Report<Value>, Message { text, libraries, symptom, note }: Message) {
     report.heading(1, format!("\"{text}\", as in {}", libraries.join(" and ")));
     add_causes(report, symptom, note);
-    if symptom.command.starts_with("leasehold diagnose") {
-        report.text(format!("Or provoke it, and see its line in your code: {TEST}"));
-    }
     if let Some((purpose, command)) = step_for_several_servers(libraries) {
         report.text(purpose);
         report.verbatim(command);
@@ -35,7 +32,8 @@ fn recipe(libraries: &[&str]) -> Option<&'static str> {
 
 /// One failed server of several can be behind the errors of go-redsync, even "lock already taken".
 fn step_for_several_servers(libraries: &[&str]) -> Option<(&'static str, &'static str)> {
-    libraries.contains(&"go-redsync").then_some(TEST_NODES)
+    let purpose = "Or provoke it, and see its line (for one server, leave out --nodes):";
+    libraries.contains(&"go-redsync").then_some((purpose, TEST_NODES.1))
 }
 
 /// For a line of no known library.
