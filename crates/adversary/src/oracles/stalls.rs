@@ -67,7 +67,23 @@ pub(super) fn may_have_cost_lease(run: &Run<'_>, lock: &Lock, until: Micros) -> 
     } else {
         until - lock.ttl.unwrap_or(ASSUMED_TTL)
     };
-    has_heavy_stalls(run.log, lock, from, until)
+    has_heavy_stalls(run.log, lock, from, until) || has_resumed_too_late(run, until)
+}
+
+/// Whether a lease has expired, `until` this time, during a `stall` or `short_stall` of the plan. Those must end before
+/// the lease does, and with a short TTL a slight delay of ours uses up their margin. The program has then met a pause.
+fn has_resumed_too_late(run: &Run<'_>, until: Micros) -> bool {
+    let copy = run.first();
+    let mut stall = None;
+    copy.log.events().any(|(at, event)| {
+        if let Event::Fault { fault: Fault::Stall | Fault::ShortStall, key, .. } = event {
+            stall = Some((at, key));
+        }
+        stall.take_if(|_| matches!(event, Event::Resumed)).is_some_and(|(began, key)| {
+            let lease = copy.ledger.leases.iter().rfind(|it| it.key == *key && it.from <= began);
+            lease.is_some_and(|it| !it.has_expired(began) && it.has_expired(at.min(until)))
+        })
+    })
 }
 
 /// Whether heavy stalls spoil a run although it shows no violation. Faults against a single copy are timed by its

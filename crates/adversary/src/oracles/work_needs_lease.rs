@@ -345,6 +345,22 @@ mod tests {
     }
 
     #[test]
+    fn a_stall_that_outlasts_its_lease_neither_convicts_nor_clears() {
+        let case = Case::new(Hazard::WorksAfterExpiry);
+        for stall in ["stall", "short_stall"] {
+            let resumed_at = |ms| {
+                format!(
+                    "0 acquire, 100 work, 100 {stall} work#1, {ms} resume, {ms} partition renew#1"
+                )
+            };
+            case.violated(&format!("{}, 1800..2900 work", resumed_at(1700)), "after the lease");
+            case.held(&format!("{}, 2000 exit 1", resumed_at(1700)));
+            case.missed(&format!("{}, 2100..2900 work", resumed_at(2085)));
+            case.missed(&format!("{}, 2100 exit 1", resumed_at(2085)));
+        }
+    }
+
+    #[test]
     fn a_pause_counts_only_if_it_stops_the_program() {
         let case = Case::new(Hazard::WorksAfterPause);
         let pause = "0 acquire, 100 work, 100 pause work#1, 2200 resume";
