@@ -105,6 +105,11 @@ impl Moment {
         }
     }
 
+    /// Whether the moment is a request that has changed nothing, as when a copy waits for the lock.
+    fn is_try(&self) -> bool {
+        WAITING.iter().any(|end| self.text.ends_with(end))
+    }
+
     /// What follows the text, such as ` [charge.py:5]`. It is empty without an origin.
     pub fn place(&self) -> String {
         self.origin.as_ref().map_or(String::new(), |origin| format!(" [{origin}]"))
@@ -173,7 +178,11 @@ pub(super) fn condensed(
     mut moments: Vec<(Moment, Option<usize>)>,
 ) -> Vec<Moment> {
     moments.sort_by_key(|(moment, _)| moment.at);
-    shortened(grouped(moments), profile.locks.iter().any(|lock| lock.nodes.len() > 1))
+    let mut groups = grouped(moments);
+    if groups.len() > MOMENTS + 1 {
+        groups = with_tries_joined(groups);
+    }
+    shortened(groups, profile.locks.iter().any(|lock| lock.nodes.len() > 1))
 }
 
 /// When the timeline of a finding at `until` begins. With several copies, that is when the first was let in. With one,
@@ -371,7 +380,7 @@ fn grouped(moments: Vec<(Moment, Option<usize>)>) -> Vec<Repetition> {
                 && moment.at - group.moment.at < 50 * MS;
             let is_waiting = moment.kind == MomentKind::Rival
                 && moment.text.starts_with("copy")
-                && WAITING.iter().any(|end| moment.text.ends_with(end));
+                && moment.is_try();
             group.moment.text == moment.text && (*index == last || is_round || is_waiting)
         });
         match same {
@@ -380,6 +389,20 @@ fn grouped(moments: Vec<(Moment, Option<usize>)>) -> Vec<Repetition> {
         }
     }
     groups
+}
+
+/// Joins equal tries that have only other tries between them. A waiter that cleans up after each refusal would
+/// otherwise push the grant and the renewals out of a timeline.
+fn with_tries_joined(groups: Vec<Repetition>) -> Vec<Repetition> {
+    let mut joined: Vec<Repetition> = Vec::new();
+    for group in groups {
+        let mut tries = joined.iter_mut().rev().take_while(|it| it.moment.is_try());
+        match tries.find(|it| it.moment.text == group.moment.text) {
+            Some(earlier) => earlier.nodes.extend(group.nodes),
+            None => joined.push(group),
+        }
+    }
+    joined
 }
 
 /// The moments to show, so that a timeline stays brief: the first, the latest [`MOMENTS`], and between them the first
@@ -425,6 +448,22 @@ impl Repetition {
 mod tests {
     use super::*;
     use crate::log::Stored;
+
+    #[test]
+    fn the_tries_of_a_waiter_push_no_other_moment_out() {
+        let (refusal, cleanup) = ("a try is refused", "a clean-up without effect");
+        let tries = [refusal, cleanup].repeat(MOMENTS);
+        let texts = [&["a fault", "a grant"], &tries[..], &["an expiry", refusal]].concat();
+        let moments = texts.into_iter().zip(0..).map(|(text, index)| {
+            (Moment::new(index * 100 * MS, MomentKind::Program, text), Some(0))
+        });
+        let shown = condensed(&Profile::default(), moments.collect());
+        let [refusals, cleanups] = [refusal, cleanup].map(|it| format!("{it}, {MOMENTS} times"));
+        assert_eq!(
+            Vec::from_iter(shown.iter().map(|it| it.text.as_str())),
+            ["a fault", "a grant", &refusals, &cleanups, "an expiry", refusal]
+        );
+    }
 
     #[test]
     fn a_rival_has_the_key_until_it_leaves_or_the_key_is_deleted() {

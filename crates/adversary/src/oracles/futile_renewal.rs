@@ -57,8 +57,9 @@ pub(super) fn why_futile(log: &Log, lease: &Lease) -> Option<String> {
         // Right after a grant, a correct renewal changes nothing either: it sets the TTL that the key has.
         let should_have_extended =
             at - lease.last_grant() > RENEWAL_ROUND && lease.until - at < ttl - RENEWAL_ROUND;
-        return should_have_extended
-            .then(|| "a renewal changed nothing, although the key had its token".to_owned());
+        return should_have_extended.then(|| {
+            "a renewal changed nothing, although the key had the lease's token".to_owned()
+        });
     }
     why_too_short(log, lease, ttl, (at, renewal))
 }
