@@ -169,11 +169,10 @@ impl History {
     /// A punctual request that has got nil, if its process has later got nil again. The tries of a waiter would otherwise
     /// push out all else.
     fn oldest_repeated_poll(&self) -> Option<usize> {
-        let poller = |(at_ms, process, event): &(u64, usize, Event)| match event {
-            Event::Runs { request, reply: Some(reply) } if !request.is_overdue(*at_ms) => {
-                NIL.contains(&reply.as_slice()).then_some(*process)
-            }
-            _ => None,
+        let poller = |(at_ms, process, event): &(u64, usize, Event)| {
+            let is_poll = matches!(event, Event::Runs { request, reply: Some(reply) }
+                if !request.is_overdue(*at_ms) && NIL.contains(&reply.as_slice()));
+            is_poll.then_some(*process)
         };
         let pollers = self.events.iter().map(poller).enumerate();
         let mut repeated = pollers.clone().filter(|(index, process)| {
