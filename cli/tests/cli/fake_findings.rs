@@ -56,6 +56,15 @@ fn assert_says(options: &[&str], steps: &str, code: i32, says: &str) {
     assert!(actual == code && text.contains(says), "{steps}: exit {actual}\n{text}");
 }
 
+/// A short token only joins a round that is quick, which no test on several nodes can promise.
+fn with_unique_token(steps: &str) -> String {
+    let steps = steps.split("; ").map(|step| match step.strip_suffix(" a") {
+        Some(command) => format!("{command} holder-a"),
+        None => step.to_owned(),
+    });
+    Vec::from_iter(steps).join("; ")
+}
+
 #[test]
 fn a_first_renewal_after_the_release_is_an_error() {
     for release in ["release a", "DEL k"] {
@@ -67,9 +76,9 @@ fn a_first_renewal_after_the_release_is_an_error() {
 
 #[test]
 fn a_late_renewal_at_one_of_three_nodes_is_an_error() {
-    let steps = "a0 acquire a; a1 acquire a; a2 acquire a; a0 renew a; a1 renew a; \
-        a0 release a; a1 release a; a2 release a; b2 renew a";
-    assert_says(&[], steps, 1, "renewed after the release");
+    let steps = "a0 acquire a; a0 sleep; a1 acquire a; a1 sleep; a2 acquire a; a0 renew a; \
+        a1 renew a; a0 release a; a1 release a; a2 release a; b2 renew a";
+    assert_says(&[], &with_unique_token(steps), 1, "renewed after the release");
 }
 
 /// What go-redsync sends when its first try times out.
@@ -78,8 +87,9 @@ fn a_retry_with_the_same_token_may_renew() {
     let steps = "a2 acquire a; a2 release a; a0 release a; a1 release a; b1 acquire a; \
         a0 acquire a; a1 acquire a; a2 acquire a; a0 renew a; a1 renew a; a2 renew a; \
         a0 release a; a1 release a; a2 release a";
-    assert_says(&["--json"], steps, 0, "\"findings\": []");
-    assert_says(&[], &format!("{steps}; a1 renew a"), 1, "renewed after the release");
+    assert_says(&["--json"], &with_unique_token(steps), 0, "\"findings\": []");
+    let steps = with_unique_token(&format!("{steps}; a1 renew a"));
+    assert_says(&[], &steps, 1, "renewed after the release");
 }
 
 #[test]
