@@ -105,7 +105,7 @@ impl Moment {
         }
     }
 
-    /// Whether the moment is a request that has changed nothing, as when a copy waits for the lock.
+    /// Whether the moment's text is one of those that a copy causes while it waits for the lock.
     fn is_try(&self) -> bool {
         WAITING.iter().any(|end| self.text.ends_with(end))
     }

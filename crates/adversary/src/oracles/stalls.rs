@@ -1,12 +1,13 @@
 //! What a busy machine does to a run. The runtime logs a *stall* whenever its own timer fires late. A run that the
-//! machine may have decided is *spoilt*: it says nothing about the program, and is repeated. Three rules tell:
+//! machine may have decided is *spoilt*: it says nothing about the program, and is repeated. Four rules tell:
 //!
 //! 1. Heavy stalls are a fault that is not in the plan: [`may_have_cost_lease`], [`may_hide_overlap`].
 //! 2. So are lighter stalls if the program reacts to them: [`has_upset_a_copy`], [`has_upset_undisturbed_run`].
 //! 3. Late output changes the times of steps, but never their order or number. If the number of steps would convict
 //!    the program and only their times do not, the times are not trusted: [`unclear_late_work`].
+//! 4. The plan's fault `stall`, which we cause on purpose, must end before the lease does: [`has_resumed_too_late`].
 //!
-//! The scheduler adds a fourth: time in which the machine has stalled is not time that the program has had.
+//! The scheduler adds a fifth: time in which the machine has stalled is not time that the program has had.
 //! `simulation/seeds.rs` tests these rules.
 
 use std::collections::BTreeMap;
