@@ -152,7 +152,7 @@ fn real_servers_repeat_a_jump_of_the_given_size_nightly() {
             "reproduced two_holders",
         );
     }
-    folder.expect("replay counterexamples/lock-sim-two_holders.trace", 1, "JUMPS ahead by 7.123s");
+    folder.expect("replay counterexamples/lock-sim-two_holders.trace", 1, "clock jumps +7123 ms");
 }
 
 #[test]

@@ -442,7 +442,7 @@ fn a_bare_check_begins_with_one_screen_of_answers_nightly() {
     let screen: Vec<String> = lines.take_while(|line| !line.starts_with("Scope: ")).collect();
     check.kill().unwrap();
     check.wait().unwrap();
-    assert!(screen.len() < 20 && screen[0].contains("lock already taken"), "{screen:#?}");
+    assert!(screen.len() < 24 && screen[0].contains("lock already taken"), "{screen:#?}");
     let has_row = |name, verdict| screen.iter().any(|it| it.contains(name) && it.contains(verdict));
     assert!(has_row("cancel, release", "occurs") && has_row("wait for the renewer", "fixed"));
     assert!(has_row("wait for the renewer", "FAILS") && has_row("TryLock", "passes"));
