@@ -423,9 +423,12 @@ fn exploring_two_faults_finds_a_mistake_in_an_error_path_and_none_in_a_correct_l
         Tested::new(&[], "cleanup_del").hazard("deleted_by_anothers_release")["verdict"],
         "found"
     );
-    let tested = Tested::new(&["--explore", "2"], "deletes_if_refused");
-    let found = tested.hazard("deleted_by_anothers_release");
-    assert_eq!(found["verdict"], "found");
-    assert_eq!(found["plan"], serde_json::json!(["steal acquire#1", "refusal acquire#1"]));
+    // No plan of the table has these two faults.
+    let mistake = "trusts_loss_after_refusal";
+    Tested::new(&[], mistake).assert("found", "");
+    let tested = Tested::new(&["--explore", "2"], mistake);
+    let plan = serde_json::json!(["refusal acquire#1", "reset acquire#1"]);
+    assert_eq!(tested.hazard("fails_open")["plan"], plan);
+    tested.assert("found", "fails_open");
     Tested::new(&["--explore", "2"], "").assert("found", "");
 }

@@ -15,6 +15,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant, SystemTime};
@@ -156,8 +157,11 @@ impl Lease {
                     let reply = ask(node, &["SET", key, &value(&token), "NX", "PX", &ms]);
                     let is_refused =
                         reply.as_ref().is_err_and(|it| it.to_string().starts_with('-'));
-                    if has("deletes_if_refused") && is_refused {
-                        ask(node, &["DEL", key])?;
+                    static WAS_REFUSED: AtomicBool = AtomicBool::new(false);
+                    let follows_refusal = WAS_REFUSED.swap(is_refused, Ordering::Relaxed);
+                    let is_lost = reply.is_err() && !is_refused;
+                    if has("trusts_loss_after_refusal") && follows_refusal && is_lost {
+                        return Ok(":1".to_owned());
                     }
                     return reply;
                 }
