@@ -171,27 +171,50 @@ fn a_task_of_python_has_the_line_that_awaits_it_nightly() {
     Program { call: "await client.ask_in_task", run: "python3 tasks.py", ..PYTHON }.assert_lines();
 }
 
+const NODE: Program<'static> = Program {
+    runtime: "node",
+    files: &[
+        (
+            "node_modules/client.js",
+            r"const socket = require('net').connect(process.env.REDIS_PORT, process.env.REDIS_HOST);
+            globalThis.ready = new Promise((done) => socket.on('connect', done));
+            globalThis.ask = (line) => new Promise((done) => {
+                setImmediate(() => socket.write(line + '\r\n'));
+                socket.once('data', (reply) => done(console.log(String(reply))));
+            });",
+        ),
+        ("job.mjs", "await ready; RACE process.exit();"),
+        (
+            "timers.js",
+            "const later = (line) => new Promise((done) => setTimeout(() => done(ask(line))));
+            ready.then(async () => { RACE process.exit(); });",
+        ),
+    ],
+    call: "await ask",
+    build: "true",
+    run: "node job.mjs",
+    variables: &[("NODE_OPTIONS", "--require client")],
+};
+
 #[test]
 #[ignore = "needs Node"]
 fn node_has_its_lines_beside_own_options() {
-    let client = r"const socket = require('net').connect(process.env.REDIS_PORT, process.env.REDIS_HOST);
-        globalThis.ready = new Promise((done) => socket.on('connect', done));
-        globalThis.ask = (line) => new Promise((done) => {
-            setImmediate(() => socket.write(line + '\r\n'));
-            socket.once('data', (reply) => done(console.log(String(reply))));
-        });";
-    Program {
-        runtime: "node",
-        files: &[
-            ("node_modules/client.js", client),
-            ("job.mjs", "await ready; RACE process.exit();"),
-        ],
-        call: "await ask",
-        build: "true",
-        run: "node job.mjs",
-        variables: &[("NODE_OPTIONS", "--require client")],
+    NODE.assert_lines();
+}
+
+#[test]
+#[ignore = "needs Node"]
+fn a_timer_of_node_is_not_a_librarys_if_its_code_has_no_file_nightly() {
+    for (build, run, is_librarys) in [
+        ("true", r#"node -e "$(cat timers.js)""#, false),
+        ("mv timers.js node_modules", r#"node -e 'require("timers.js")'"#, true),
+    ] {
+        let program = Program { call: "await later", build, run, ..NODE };
+        let Some((_, json, _)) = program.test() else { return };
+        let moments = json["hazards"][0]["timeline"].as_array().unwrap();
+        assert!(!moments.is_empty() && moments.iter().all(|it| it["source"].is_null()), "{json:#}");
+        assert_eq!(moments.iter().any(|it| it["from_library"] == true), is_librarys, "{run}");
     }
-    .assert_lines();
 }
 
 #[test]
