@@ -214,7 +214,8 @@ test("a cancelled, truncated, vacuous or impossible search is no pass", async (c
   assert.equal(await status(page), "incomplete");
   assert.match(await text(page, "#verdict"), /cancelled/);
 
-  await page.fill("#description", `faults = ["pause"]\nnodes = 1\n${FIXED}`);
+  // This lock passes, and its largest search has about 700,000 states.
+  await page.fill("#description", `${LARGE}set_nx_on_extend = true\n`);
   await page.selectOption("#limit", "100000");
   await press(page, "Check");
   assert.equal(await status(page), "incomplete");
