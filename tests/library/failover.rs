@@ -27,6 +27,8 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 /// The time in which a client believed to hold a lock.
 #[derive(Clone, Copy, Debug)]
 struct Hold {
+    /// When it began to acquire the lock. A later `from` may still be the reply of a primary that has died since.
+    asked: Instant,
     from: Instant,
     until: Instant,
     is_lost: bool,
@@ -34,15 +36,16 @@ struct Hold {
 
 type Holds = Arc<Mutex<BTreeMap<String, Vec<Hold>>>>;
 
-/// Acquires and releases one lock again and again, until it has been held after `killed`.
+/// Acquires and releases one lock again and again, until it has been asked for and granted after `killed`.
 async fn compete(client: Client, key: String, holds: Holds, killed: Arc<Mutex<Option<Instant>>>) {
     let is_done = || {
         let killed = killed.lock().unwrap();
         let holds = holds.lock().unwrap();
         let last = holds.get(&key).and_then(|holds| holds.last());
-        last.is_some_and(|last| killed.is_some_and(|killed| last.from > killed))
+        last.is_some_and(|last| killed.is_some_and(|killed| last.asked > killed))
     };
     while !is_done() {
+        let asked = now();
         let Ok(guard) = client.acquire_within(&key, ms(500)).await else { continue };
         let from = now();
         tokio::select! {
@@ -51,7 +54,8 @@ async fn compete(client: Client, key: String, holds: Holds, killed: Arc<Mutex<Op
         }
         let is_lost = !guard.is_held();
         let until = if is_lost { guard.valid_until() } else { now() };
-        holds.lock().unwrap().entry(key.clone()).or_default().push(Hold { from, until, is_lost });
+        let hold = Hold { asked, from, until, is_lost };
+        holds.lock().unwrap().entry(key.clone()).or_default().push(hold);
         let _ = guard.release().await;
     }
 }
@@ -80,13 +84,13 @@ async fn measure(deployment: &str, url: &str, kill: impl FnOnce()) {
         assert!(started.elapsed() < LIMIT, "not every lock was acquired before the failover");
         sleep(ms(10)).await;
     }
-    let killed = now();
     kill();
+    let killed = now();
     *killed_at.lock().unwrap() = Some(killed);
     let finished = tokio::time::timeout(LIMIT, tasks.join_all()).await;
 
     let holds = std::mem::take(&mut *holds.lock().unwrap());
-    let again = holds.values().filter(|holds| holds.last().unwrap().from > killed).count();
+    let again = holds.values().filter(|holds| holds.last().unwrap().asked > killed).count();
     assert!(finished.is_ok(), "{again} of {KEYS} locks were acquired within {LIMIT:?}");
     let (mut count, mut lost, mut overlaps, mut longest_gap) = (0, 0, 0, Duration::ZERO);
     for (key, mut holds) in holds {
@@ -95,7 +99,7 @@ async fn measure(deployment: &str, url: &str, kill: impl FnOnce()) {
             longest_gap = longest_gap.max(pair[1].from.saturating_duration_since(pair[0].until));
             if pair[1].from < pair[0].until {
                 overlaps += 1;
-                let is_explained = pair[0].from < killed && pair[1].from > killed;
+                let is_explained = pair[0].asked < killed && pair[1].from > killed;
                 assert!(is_explained, "{key} had two holders: {pair:?}, killed at {killed:?}");
             }
         }
