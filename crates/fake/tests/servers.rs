@@ -202,6 +202,7 @@ fn clocks_can_be_moved() {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "a stop lasts a real time")]
 fn a_stopped_server_keeps_its_keys() {
     let mut nodes = Nodes::start(2);
     nodes.ask(1, "SET lock a NX").unwrap();
