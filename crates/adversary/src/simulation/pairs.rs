@@ -14,10 +14,14 @@ use super::mistakes::Mistake;
 use super::seeds::needs_majority;
 use crate::campaign::parallel::in_parallel;
 
-/// In a job with both mistakes, the first does not exist: it replaces the same command as the second, or needs the
-/// clean-up that the second leaves out.
-const EXCLUSIVE: [[Mistake; 2]; 2] =
-    [[Mistake::OnlyEvalsha, Mistake::Recreates], [Mistake::ReusesToken, Mistake::Spins]];
+/// In a job with both mistakes, the first does not exist: it replaces the same command or reaction as the second, or
+/// needs the clean-up that the second leaves out.
+const EXCLUSIVE: [[Mistake; 2]; 4] = [
+    [Mistake::OnlyEvalsha, Mistake::Recreates],
+    [Mistake::ReusesToken, Mistake::Spins],
+    [Mistake::WorksAnyway, Mistake::NoCleanup],
+    [Mistake::WorksAnyway, Mistake::Spins],
+];
 
 #[derive(Debug)]
 struct Signs {
