@@ -130,7 +130,9 @@ fn two_holders_on_several_servers_are_found_without_rivals_nightly() {
         + "calls.late_reply = 'rejected'\ncalls.renewal_releases = 'on_error'\n\
            properties.allow = ['no_ttl', 'held_without_majority']\n";
     let folder = Folder::with("lock.toml", &text);
-    folder.expect("check lock.toml", 1, "told the holder. [released_by_failed_renewal]");
+    let cause = "[two_holders] Cause: A renewal failed, and the library released the lock before it \
+        told the holder. [released_by_failed_renewal]";
+    folder.expect("check lock.toml", 1, cause);
     assert_eq!(nodes_in(&folder, "lock-two_holders"), 3);
     let result = folder.json("replay 0 --description lock.toml --property two_holders", 1);
     assert_eq!(result["answer"]["seeds"], 0, "{}", result["answer"]);

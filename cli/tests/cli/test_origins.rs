@@ -72,6 +72,20 @@ impl Program<'_> {
         Some((folder, json, String::from_utf8_lossy(&output.stderr).into_owned()))
     }
 
+    /// No request has a line, and a library's thread is named only if it `is_librarys`.
+    #[track_caller]
+    fn assert_no_lines(&self, is_librarys: bool) {
+        let Some((_, json, _)) = self.test() else { return };
+        let moments = json["hazards"][0]["timeline"].as_array().unwrap();
+        assert!(!moments.is_empty() && moments.iter().all(|it| it["source"].is_null()), "{json:#}");
+        assert_eq!(
+            moments.iter().any(|it| it["from_library"] == true),
+            is_librarys,
+            "{}",
+            self.run
+        );
+    }
+
     #[track_caller]
     fn assert_lines(&self) {
         let Some((folder, json, annotations)) = self.test() else { return };
@@ -158,10 +172,7 @@ fn a_thread_of_python_is_a_librarys_only_if_we_know_the_users_code_nightly() {
         (&install_all, "python3 -m app", false),
         (&format!(r#"{install}; echo "{in_thread}" >main.py"#), "python3 main.py", true),
     ] {
-        let Some((_, json, _)) = (Program { build, run, ..PYTHON }).test() else { return };
-        let moments = json["hazards"][0]["timeline"].as_array().unwrap();
-        assert!(!moments.is_empty() && moments.iter().all(|it| it["source"].is_null()), "{json:#}");
-        assert_eq!(moments.iter().any(|it| it["from_library"] == true), is_librarys, "{run}");
+        Program { build, run, ..PYTHON }.assert_no_lines(is_librarys);
     }
 }
 
@@ -209,11 +220,7 @@ fn a_timer_of_node_is_not_a_librarys_if_its_code_has_no_file_nightly() {
         ("true", r#"node -e "$(cat timers.js)""#, false),
         ("mv timers.js node_modules", r#"node -e 'require("timers.js")'"#, true),
     ] {
-        let program = Program { call: "await later", build, run, ..NODE };
-        let Some((_, json, _)) = program.test() else { return };
-        let moments = json["hazards"][0]["timeline"].as_array().unwrap();
-        assert!(!moments.is_empty() && moments.iter().all(|it| it["source"].is_null()), "{json:#}");
-        assert_eq!(moments.iter().any(|it| it["from_library"] == true), is_librarys, "{run}");
+        Program { call: "await later", build, run, ..NODE }.assert_no_lines(is_librarys);
     }
 }
 

@@ -198,7 +198,7 @@ fn clocks_can_be_moved() {
     assert_eq!(nodes.ask(0, "GET lock"), Ok(Some("holder-a".to_owned())));
     nodes.ask(0, "fake advance -10s").unwrap();
     let ttl_ms: u64 = nodes.ask(0, "PTTL lock").unwrap().unwrap().parse().unwrap();
-    assert!((10_001..=15_000).contains(&ttl_ms), "{ttl_ms}");
+    assert!((14_000..=15_000).contains(&ttl_ms), "{ttl_ms}");
 }
 
 #[test]
