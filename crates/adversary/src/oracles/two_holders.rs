@@ -224,6 +224,12 @@ fn cause(run: &Run<'_>, stretch: &Stretch<'_>, until: Micros) -> Option<Reason> 
     let has_released = lease.is_some_and(|lease| lease.is_released);
     let hazard = match (lease, fault) {
         (Some(lease), _) if lease.until >= until => return None,
+        // After a single error, the copy still reaches the queue.
+        (None, Some(Fault::Reset | Fault::Refusal))
+            if run.knows_leases() && has_lease_expired_unused(run, until) =>
+        {
+            Hazard::StartsAfterExpiry
+        }
         // The copy's attempt has met an error, and it has worked all the same.
         (None, Some(Fault::Reset | Fault::Refusal | Fault::Down | Fault::Outage))
             if run.knows_leases() =>
@@ -363,6 +369,10 @@ mod tests {
         Case::new(Hazard::TwoHolders).held(log);
         let queued = "0 acquire, 2100 acquire, 2110 b acquire, 2200..3000 work, 2250..3050 b work";
         Case::new(Hazard::StartsAfterExpiry).violated(queued, "two copies worked at once");
+        let reset = format!("2105 b reset acquire#1, {queued}");
+        Case::new(Hazard::StartsAfterExpiry).violated(&reset, "two copies worked at once");
+        let reset = format!("120 b reset acquire#1, {log}");
+        Case::new(Hazard::FailsOpen).violated(&reset, "two copies worked at once");
     }
 
     #[test]

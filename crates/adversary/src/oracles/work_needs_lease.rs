@@ -197,7 +197,7 @@ fn hazard_of(run: &Run<'_>, work: &Unprotected, last_fault: Option<Step>) -> Opt
         Lapse::GoesOn if has_released_early(run, work, step) => Some(Hazard::TwoHolders),
         Lapse::GoesOn => hazard_of_late_work(run, &work.key, step),
         Lapse::Starts if is_step_in_flight(run, step) => None,
-        Lapse::Starts => Some(hazard_of_start(run, work, step.fault)),
+        Lapse::Starts => Some(hazard_of_start(run, work, step)),
     }
 }
 
@@ -228,6 +228,16 @@ fn has_had_grant(run: &Run<'_>, work: &Unprotected) -> bool {
     run.alone().is_some() && has_majority && !run.play.asks_for(Hazard::FailsOpen)
 }
 
+/// Whether the program has got a lease since the fault of this `step`, which has met a single request and no attempt.
+/// No error was then left to take for a grant. The job has waited beyond its lease, as in the queue of a worker whose
+/// release hangs.
+fn has_had_lease_since(run: &Run<'_>, work: &Unprotected, step: Step) -> bool {
+    let spares_attempts = step.role != Role::Acquire && step.number.is_some();
+    let Some(copy) = run.alone().filter(|_| spares_attempts) else { return false };
+    let Some((fault, ..)) = run.log.faults().rfind(|(at, ..)| *at <= work.at) else { return false };
+    copy.ledger.leases.iter().any(|it| it.key == work.key && fault < it.from && it.from <= work.at)
+}
+
 /// Whether the work has gone on beside a release whose reply the fault of this `step` has delayed.
 fn has_released_early(run: &Run<'_>, work: &Unprotected, step: Step) -> bool {
     let plan = &run.play.plan;
@@ -243,14 +253,15 @@ fn has_released_early(run: &Run<'_>, work: &Unprotected, step: Step) -> bool {
         && !run.play.asks_for(Hazard::WorksAfterExpiry)
 }
 
-/// Names a job that has begun without a lease after this fault. If a rival had the lock, the program has ignored a
-/// denial. If the grant was slow, it has trusted a lease that was already over. Otherwise it has taken an error for a
-/// grant.
-fn hazard_of_start(run: &Run<'_>, work: &Unprotected, fault: Fault) -> Hazard {
-    if matches!(fault, Fault::Steal | Fault::Busy) {
+/// Names a job that has begun without a lease after the fault of this `step`. If a rival had the lock, the program has
+/// ignored a denial. If the grant or the job was slow, it has trusted a lease that was already over. Otherwise it has
+/// taken an error for a grant.
+fn hazard_of_start(run: &Run<'_>, work: &Unprotected, step: Step) -> Hazard {
+    if matches!(step.fault, Fault::Steal | Fault::Busy) {
         Hazard::WorksAfterDenial
-    } else if matches!(fault, Fault::ReplyDelay | Fault::SlowReply | Fault::JustInTime)
+    } else if matches!(step.fault, Fault::ReplyDelay | Fault::SlowReply | Fault::JustInTime)
         || has_had_grant(run, work)
+        || has_had_lease_since(run, work, step)
     {
         Hazard::StartsAfterExpiry
     } else {
@@ -381,6 +392,21 @@ mod tests {
             Case::new(hazard).held(&format!("{attempt}, 2300 exit 1"));
             Case::silent(hazard).unknown(&attempt, "no work was seen");
         }
+    }
+
+    #[test]
+    fn a_job_that_has_waited_behind_a_release_has_taken_no_error_for_a_grant() {
+        let first_job = "0 acquire, 100..900 work, 1000 overdue release#1";
+        for rest in [
+            "2100 acquire, 6000 del sent=1000, 6100 work",
+            "2100 acquire, 2150 del sent=1000, 2200 acquire, 2250 del, 2400 work",
+        ] {
+            let log = format!("{first_job}, {rest}");
+            Case::new(Hazard::StartsAfterExpiry).violated(&log, "the work began");
+        }
+        // Without a grant since the fault, it may have.
+        let log = "0 acquire, 100..900 work, 1000 reset release#1, 1000 release, 1500 acquire futile, 1600 work";
+        Case::new(Hazard::FailsOpen).violated(log, "the work began");
     }
 
     #[test]
