@@ -15,8 +15,8 @@
 //! | `hold`, `hold long`, `unhold`, `hang_up`, `verify CODE` | in a schedule: its hold, a timeout, and the end of the run |
 //! | `exit CODE` | the end of the run; otherwise it is cut off after its last item |
 //!
-//! A request may have `key=NAME`, `ttl=MS` or `ttl=none`, `sent=MS` and `replied=MS`. It is `futile` if it changes
-//! nothing, `noscript` if it gets that error, and `abandoned` if its client has hung up.
+//! A request may have `key=NAME`, `ttl=MS` or `ttl=none`, `token=none`, `sent=MS` and `replied=MS`. It is `futile` if
+//! it changes nothing, `noscript` if it gets that error, and `abandoned` if its client has hung up.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -316,7 +316,7 @@ impl Script {
             needs_cache: true,
             part: Some((0, role)),
             fault,
-            token: Some(token),
+            token: Some(token).filter(|_| option("token=none").is_none()),
             before,
             after,
             dump: vec![1],
