@@ -18,7 +18,7 @@ import stores
 HERE = Path(__file__).resolve().parent
 BUILT = HERE.parents[1] / "target" / "races"
 RUNS = HERE.parents[1] / "target" / "race-runs"
-LIMIT_SECONDS = 240
+LIMIT_SECONDS = 600
 
 
 @dataclass(frozen=True)

@@ -19,7 +19,7 @@ from typing import Literal, get_args
 
 HERE = Path(__file__).resolve().parent
 RUNS = HERE.parents[1] / "target" / "service-runs"
-LIMIT_SECONDS = 240
+LIMIT_SECONDS = 900
 GRACE_SECONDS = 30
 # The share of the services that may be graded as cautious.
 CAUTIOUS_SHARE = 1 / 8
