@@ -7,7 +7,7 @@ use std::process::Child;
 use std::time::Duration;
 
 use leasehold_tests::command::{command, leasehold};
-use leasehold_tests::{eventually, signal};
+use leasehold_tests::{Program, eventually, program_path, signal};
 use tempfile::TempDir;
 
 /// An undisturbed run of a command that only waits, so that a test can be its client.
@@ -20,6 +20,7 @@ struct Client(TcpStream);
 
 impl Proxy {
     fn start() -> Proxy {
+        assert!(program_path(Program::Redis).is_some(), "install redis-server");
         let folder = tempfile::tempdir().unwrap();
         let script = "printf $REDIS_HOST:$REDIS_PORT > new; mv new address; sleep 100";
         let arguments = ["test", "--quiet", "--jobs", "1", "--", "sh", "-c", script];

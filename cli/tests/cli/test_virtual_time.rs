@@ -6,6 +6,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use leasehold_tests::command::leasehold;
+use leasehold_tests::{Program, program_path};
 use tempfile::TempDir;
 
 use crate::test_hazards::CLIENT;
@@ -97,6 +98,7 @@ fn another_server_is_refused_unless_via_names_it_and_then_it_has_its_time() {
 
 #[test]
 fn a_long_test_in_real_time_suggests_the_option_once() {
+    program_path(Program::Redis).expect("install redis-server");
     let folder = tempfile::tempdir().unwrap();
     let hints = |options: &[&str]| {
         let ended = leasehold(folder.path(), &[&["test"], options, &["--", "false"]].concat());

@@ -382,7 +382,7 @@ fn installed_it_runs_the_configured_server_or_none() {
     }
     let ended = replay_with(folder.path(), "redis", "LEASEHOLD_REDIS_SERVER", "true");
     assert!(ended.code == 4 && ended.stderr.contains("it is not a server"), "{ended:?}");
-    let redis = program_path(Program::Redis).unwrap();
+    let redis = program_path(Program::Redis).expect("install redis-server");
     let path = std::env::var_os("PATH").unwrap();
     let redis = std::env::split_paths(&path).map(|it| it.join(redis)).find(|it| it.exists());
     symlink(redis.unwrap(), folder.path().join("server")).unwrap();

@@ -262,6 +262,7 @@ mod tests {
         if !has_setpriv() {
             return leasehold_tests::skip("setpriv is missing; install util-linux");
         }
+        Program::Redis.path().unwrap().expect("install redis-server");
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("server");
         let mut test = Command::new(std::env::current_exe().unwrap());

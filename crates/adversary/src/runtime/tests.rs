@@ -51,7 +51,7 @@ async fn count(mut copy: CopyHandle) {
 }
 
 fn one_server() -> Servers {
-    let executable = Program::Redis.path().unwrap().unwrap().to_owned();
+    let executable = Program::Redis.path().unwrap().expect("install redis-server").to_owned();
     Servers { executable, count: 1, port: 0, backends: Vec::new() }
 }
 
