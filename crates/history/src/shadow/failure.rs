@@ -1,7 +1,7 @@
 //! A command of a holder has not found its token: whether that shows a lost lease.
 
 use super::slot::KeyView;
-use super::state::{CLEAN_UP_WITHIN, Certainty, Failure, HolderCommand, LeaseId, NodeLease};
+use super::state::{CLEAN_UP_WITHIN, Certainty, Failure, HolderCommand, Lease, LeaseId, NodeLease};
 use crate::classify::roles::Role;
 
 impl KeyView<'_> {
@@ -105,22 +105,31 @@ impl KeyView<'_> {
         self.leases.all[id].is_lost = was_lost || self.has_lost_majority(id);
     }
 
-    /// Whether fewer than a quorum of the nodes have the lease, either now or at the time of any of its failures. The
-    /// past matters because a renewal that stores the key again repairs each node before the next one shows its loss.
+    /// Whether this lease has lost its majority by now.
     pub(super) fn has_lost_majority(&self, id: LeaseId) -> bool {
-        let now = self.mark.at;
-        let lease = &self.leases.all[id];
+        self.leases.all[id].has_lost_majority(self.quorum, self.mark.at)
+    }
+}
+
+impl Lease {
+    /// The failures of its holder, at the nodes that have stored it.
+    pub(super) fn failures(&self) -> impl Iterator<Item = &Failure> {
+        self.stored_copies().filter_map(|copy| copy.problems().failure.as_ref())
+    }
+
+    /// Whether fewer than a quorum of the nodes have the lease, either `now` or at the time of any of its failures. The
+    /// past matters because a renewal that stores the key again repairs each node before the next one shows its loss.
+    pub(super) fn has_lost_majority(&self, quorum: usize, now: i64) -> bool {
         let is_intact = |copy: &&NodeLease| {
             !copy.has_failed() && (copy.release.is_some() || now <= copy.expires)
         };
-        let failures = || lease.stored_copies().filter_map(|copy| copy.problems().failure.as_ref());
         let lacked_majority = |failure: &Failure| {
             let lacking =
-                failures().filter(|it| it.lacked_token_at(failure.command.mark.at)).count();
-            lease.stored_copies().count() < self.quorum + lacking
+                self.failures().filter(|it| it.lacked_token_at(failure.command.mark.at)).count();
+            self.stored_copies().count() < quorum + lacking
         };
-        lease.stored_copies().filter(is_intact).count() < self.quorum
-            || failures().any(lacked_majority)
+        self.stored_copies().filter(is_intact).count() < quorum
+            || self.failures().any(lacked_majority)
     }
 }
 

@@ -118,7 +118,7 @@ impl History {
 
     /// Switches to judging by majority, because a token has shown the servers to be the nodes of a Redlock. Until now
     /// each server decided alone, so we take back what followed from that: leases that seemed to move between servers,
-    /// and leases that seemed to hold the lock with only a minority.
+    /// and leases that seemed to hold the lock, or to keep it, with only a minority.
     pub(super) fn become_redlock(&mut self) {
         self.is_redlock = true;
         self.leases.all.values_mut().for_each(Lease::undo_moves);
@@ -131,21 +131,42 @@ impl History {
                 lease.had_majority = false;
                 lease.is_lost = false;
                 self.keys[lease.key].holder.take_if(|holder| *holder == id);
-            } else if successor.is_some_and(|successor| self.lacks_majority(successor)) {
+                continue;
+            }
+            if successor.is_some_and(|successor| self.lacks_majority(successor)) {
                 self.leases.all[id].successor = None;
             }
+            let quorum = self.quorum_of(&self.leases.all[id]);
+            let lease = &mut self.leases.all[id];
+            let last_failure = lease.failures().map(|it| it.command.mark.at).max();
+            lease.is_lost |=
+                quorum > 1 && last_failure.is_some_and(|at| lease.has_lost_majority(quorum, at));
         }
     }
 
-    /// Whether fewer than a quorum of the nodes have stored this lease. False if the lease has been forgotten.
+    fn quorum_of(&self, lease: &Lease) -> usize {
+        self.keys[lease.key].quorum(self.voters())
+    }
+
+    /// Whether no quorum of the nodes has stored this lease at one time. False if the lease has been forgotten.
     fn lacks_majority(&self, id: LeaseId) -> bool {
-        self.leases.all.get(id).is_some_and(|lease| {
-            lease.stored_copies().count() < self.keys[lease.key].quorum(self.voters())
-        })
+        self.leases.all.get(id).is_some_and(|lease| lease.most_at_once() < self.quorum_of(lease))
     }
 }
 
 impl Lease {
+    /// The most nodes whose TTLs for this lease overlap. A node whose log lacks the attempt may have had it all along.
+    fn most_at_once(&self) -> usize {
+        let overlapping_end_of = |copy: &NodeLease| {
+            let overlaps = |other: &&NodeLease| {
+                let has_begun = !other.has_attempt || other.first.at <= copy.expires;
+                has_begun && copy.expires <= other.expires
+            };
+            self.stored_copies().filter(overlaps).count().max(1)
+        };
+        self.stored_copies().map(overlapping_end_of).max().unwrap_or(0)
+    }
+
     /// Takes back the assumption that this lease has moved between servers, once they turn out to form a Redlock. A
     /// node that only inherited the lease and does not store it never had it, so a failure there was no loss.
     fn undo_moves(&mut self) {

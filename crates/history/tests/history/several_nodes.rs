@@ -198,3 +198,31 @@ fn a_late_clean_up_costs_the_lease_in_whatever_order_it_reaches_the_nodes() {
         assert_eq!(found(&report), [(DeletedByLateCleanup, 1, 0)], "{release:?}");
     }
 }
+
+/// Until a token shows the servers to be a Redlock, each seems to decide alone. Nothing of that may stay in the verdict.
+#[test]
+fn the_first_lease_of_a_redlock_gets_the_errors_of_a_later_one() {
+    // These leases show that the clocks agree.
+    const LATER: &str = "5000 b lock; 5010 b renew; 5020 b unlock; 5100 c lock; 5120 c unlock";
+    let times = [100, 400, 1300, 1310, 1600];
+    let pairs = times.iter().flat_map(|grant| times.map(|back| (*grant, back)));
+    let pairs = Vec::from_iter(pairs.filter(|(grant, back)| grant < back));
+    let mut with_errors = 0;
+    for command in ["unlock", "renew"] {
+        for number in 0..pairs.len().pow(3) {
+            let steps = [0, 1, 2].map(|node| {
+                let (grant, back) = pairs[number / pairs.len().pow(node) % pairs.len()];
+                let failure = if back - grant > 1000 { "!" } else { "" };
+                format!("{grant} a lock; {back} a {command}{failure}")
+            });
+            let errors_after = |start: &str| {
+                let logs = steps.each_ref().map(|steps| log(&format!("{start}; {steps}; {LATER}")));
+                read(&logs, Options::default()).failures(&[])
+            };
+            let errors = errors_after(HEALTHY);
+            assert_eq!(errors_after("0 x PING"), errors, "{steps:?}");
+            with_errors += errors;
+        }
+    }
+    assert!(with_errors > 0);
+}
