@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! cargo build --release
-//! RELEASE=path/of/leasehold-0.1.3 cargo bench -p leasehold-benches --bench commands
+//! RELEASE=path/of/leasehold-0.1.4 cargo bench -p leasehold-benches --bench commands
 //! ```
 //!
 //! The rows compare the CPU time of both, and the time until the bare `check` prints its first line.
