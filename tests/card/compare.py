@@ -33,9 +33,9 @@ RECIPE_FILES = [
 # What makes homemade_lock the lock that `library = "custom"` describes.
 HOMEMADE = ["stops", "no_cleanup", "no_timeout"]
 
-# Tests mostly wait, but are inconclusive if they get no core in time. So other work gives way.
+# Tests are inconclusive if they get no core in time. So each has two, and other work gives way.
 NICE = ["nice", "-n", "19"]
-TESTS = threading.Semaphore(3)
+TESTS = threading.Semaphore(max(1, (os.cpu_count() or 1) // 2))
 
 
 @dataclass
