@@ -386,6 +386,20 @@ fn exploring_does_not_accuse_a_fenced_job_whose_pauses_were_spoilt_nightly() {
     assert_eq!(case.violation(&results), None);
 }
 
+/// The restart is due in the tick after the admission, which [`Rest`](super::rest::Rest) allows only if it was asked for.
+#[test]
+#[ignore = "slow"]
+fn a_waiter_that_has_exited_before_its_admission_is_started_again() {
+    let is_started_again = |log: &Log| {
+        let mut events = log.entries.iter().filter(|it| it.copy == 1).map(|it| &it.event);
+        events.any(|event| matches!(event, Event::Exited(_)))
+            && events.any(|event| matches!(event, Event::Admitted))
+            && events.any(|event| event.line().is_some())
+    };
+    let (_, runs) = Case::draw(2739).test();
+    assert!(runs.iter().any(|(_, log)| is_started_again(log)));
+}
+
 #[test]
 #[ignore = "slow"]
 fn a_seed_gives_the_same_runs_each_time() {

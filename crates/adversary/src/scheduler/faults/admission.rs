@@ -73,6 +73,8 @@ impl Faults {
     pub(super) fn gather(&mut self, run: &mut RunState) -> bool {
         if self.have_all_arrived() && self.has_first_got_lock(run) {
             self.admitted = Some(run.now());
+            // The next tick restarts a waiter that has already exited, and names the run's new deadline.
+            run.needs_tick.set(true);
             return true;
         }
         self.restart_copy_that_gave_up(run)
