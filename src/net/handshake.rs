@@ -43,6 +43,9 @@ pub struct ServerInfo {
     pub eviction_policy: String,
     /// Whether the server is part of a cluster.
     pub is_in_cluster: bool,
+    /// Whether it has `DELEX` but not `DELIFEQ`, like Redis since 8.4. There, `SET IFEQ` can overwrite another key or
+    /// crash the server, if the table of keys is shrinking. Redis 8.6 and 8.8 do so; Valkey does not.
+    pub has_risky_set_ifeq: bool,
     /// How leases are extended and released.
     pub capabilities: Capabilities,
 }
@@ -78,7 +81,13 @@ impl ServerInfo {
                        TTL",
             });
         }
-        if !self.capabilities.scripts && !self.capabilities.set_ifeq {
+        if self.has_risky_set_ifeq && self.capabilities.set_ifeq {
+            missing.push(MissingPermission {
+                rules: "+@scripting +get +pexpire",
+                lost: "renewals use SET IFEQ, which in Redis 8.6 and 8.8 can destroy other keys, also \
+                       locks, or crash the server",
+            });
+        } else if !self.capabilities.scripts && !self.capabilities.set_ifeq {
             missing.push(MissingPermission {
                 rules: "+@scripting",
                 lost: "leases cannot be renewed, because the server has no SET IFEQ",
@@ -156,6 +165,8 @@ enum Command {
     DelIfEq,
     DelEx,
     SetIfEq,
+    /// A command that the extend script calls, on that key too.
+    OfScript(&'static str),
     /// For servers that run no script without a key, like the next one.
     EvalWithKey,
     EvalShaWithKey,
@@ -230,6 +241,7 @@ impl Command {
             Command::Eval | Command::EvalWithKey => "EVAL",
             Command::EvalSha | Command::EvalShaWithKey => "EVALSHA",
             Command::SetIfEq => "SET",
+            Command::OfScript(name) => name,
             Command::Hello => "HELLO",
             Command::Role => "ROLE",
             Command::DelIfEq => "DELIFEQ",
@@ -267,6 +279,8 @@ pub(crate) struct Handshake {
     probe_key: String,
     /// The SHA-1 of the marker.
     marker: Option<String>,
+    /// Whether the user may not run a command that the extend script calls.
+    is_script_useless: bool,
     /// Why leases cannot be released, unless there is another way.
     refusal: Option<NodeError>,
 }
@@ -287,6 +301,7 @@ impl Handshake {
             script,
             probe_key: prefix.probe_key(),
             marker: marker.map(str::to_owned),
+            is_script_useless: false,
             refusal: None,
         };
         if let Some(auth) = auth(login) {
@@ -329,19 +344,36 @@ impl Handshake {
         let Some(command) = self.unanswered.pop_front() else {
             return Err(NodeError::Protocol);
         };
+        let earlier_delete = self.server.capabilities.delete;
         if matches!(reply, Value::ServerError(_)) {
             self.handle_error(command, reply)?;
         } else {
             self.handle_result(command, reply)?;
+        }
+        if (earlier_delete, self.server.capabilities.delete) == (None, Some(Delete::DelEx)) {
+            self.suspect_set_ifeq(out);
         }
         self.follow_up(command, reply, out);
         if !self.unanswered.is_empty() {
             return Ok(None);
         }
         let Capabilities { delete, scripts, .. } = self.server.capabilities;
+        if self.server.has_risky_set_ifeq && scripts && !self.is_script_useless {
+            self.server.capabilities.set_ifeq = false;
+        }
         match self.refusal.take() {
             Some(refusal) if delete.is_none() && !scripts => Err(refusal),
             _ => Ok(Some(std::mem::take(&mut self.server))),
+        }
+    }
+
+    /// Finds out whether the extend script can take the place of a [risky](ServerInfo::has_risky_set_ifeq) `SET IFEQ`.
+    fn suspect_set_ifeq(&mut self, out: &mut Vec<u8>) {
+        self.server.has_risky_set_ifeq = true;
+        if self.server.capabilities.scripts {
+            let key = self.probe_key.clone();
+            self.send(Command::OfScript("GET"), &key, out);
+            self.send(Command::OfScript("PEXPIRE"), (key, 1), out);
         }
     }
 
@@ -375,6 +407,7 @@ impl Handshake {
             | Command::Select
             | Command::EvalSha
             | Command::EvalShaWithKey
+            | Command::OfScript(_)
             | Command::Ping => {}
             Command::ClientId => {
                 let Value::Int(id) = reply else {
@@ -437,6 +470,7 @@ impl Handshake {
                 capabilities.set_ifeq = true;
             }
             Command::SetIfEq => capabilities.set_ifeq = !is_unsupported,
+            Command::OfScript(_) => self.is_script_useless |= is_unavailable,
             Command::EvalSha | Command::EvalShaWithKey if is_unavailable => {
                 capabilities.extend_sha = None
             }

@@ -168,7 +168,8 @@ fn run(server: &Server, scripts: bool, extend: Extend, ops: &[Op]) -> Result<(),
     if scripts {
         capabilities = Capabilities::for_scripts(capabilities.extend_sha);
     } else {
-        capabilities.scripts = false;
+        // As for a user who may not run scripts.
+        capabilities = Capabilities { scripts: false, set_ifeq: true, ..capabilities };
     }
     let no_bound = cmd("CONFIG").arg("SET").arg("maxmemory").arg(0).to_owned();
     connection.ask(&[no_bound, cmd("FLUSHALL").to_owned()]);

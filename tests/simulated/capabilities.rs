@@ -21,7 +21,7 @@ const UNSUPPORTED: Option<&str> = Some("-ERR not like this\r\n");
 #[tokio::test(start_paused = true)]
 async fn set_ifeq_is_tried_on_an_internal_key_or_else_by_the_first_renewal() {
     for (prefix, is_probed) in [("app:", true), ("forbidden:", false)] {
-        let nodes = node(Version::REDIS_8_6, "~app:*");
+        let nodes = node(Version::VALKEY_9_1, "~app:*");
         answer(&nodes, &["SET", "app:handshake"], UNSUPPORTED);
         let client =
             Client::builder().nodes(&nodes).internal_prefix(prefix).connect().await.unwrap();
@@ -29,6 +29,23 @@ async fn set_ifeq_is_tried_on_an_internal_key_or_else_by_the_first_renewal() {
         answer(&nodes, &["SET", "app:k", &get(&nodes, 0, "app:k").unwrap(), "IFEQ"], UNSUPPORTED);
         assert_eq!(guard.extend().await.is_ok(), is_probed);
         guard.extend().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn redis_gets_set_ifeq_only_from_a_user_who_cannot_renew_by_script() {
+    for version in [Version::REDIS_8_6, Version::VALKEY_9_1] {
+        for keys in ["~*", "~k"] {
+            for lack in ["", "-evalsha", "-@scripting", "-get", "-pexpire"] {
+                let nodes = node(version, format!("{keys} {lack}").trim());
+                let client = Client::connect(&nodes).await.unwrap();
+                let guard = client.acquire("k").await.unwrap();
+                let before = nodes.calls("set");
+                guard.extend().await.unwrap();
+                let has_script = version == Version::REDIS_8_6 && ["", "-evalsha"].contains(&lack);
+                assert_eq!(nodes.calls("set") == before, has_script, "{version:?} {keys} {lack}");
+            }
+        }
     }
 }
 

@@ -25,8 +25,10 @@ fn scripts(nodes: &Nodes) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn leases_run_no_scripts() {
-    for version in VERSIONS {
-        let nodes = nodes(version, "+@all");
+    // Redis would get a script for each renewal, if the user could run it.
+    for (version, commands) in [(Version::VALKEY_9_1, "+@all"), (Version::REDIS_8_6, "+@all -get")]
+    {
+        let nodes = nodes(version, commands);
         let client = Client::connect(&nodes).await.unwrap();
         let in_handshakes = scripts(&nodes);
         let guard = client.acquire("k").await.unwrap();

@@ -377,14 +377,17 @@ fn grant(server: &Server, rules: &str, options: &[&str]) -> (i32, Vec<String>, V
 #[test]
 #[ignore = "needs other programs"]
 fn newer_servers_need_no_permission_for_scripts() {
-    for (program, delete) in [(Program::Redis8_6, "delex"), (Program::Valkey9_1, "delifeq")] {
+    for (program, delete, price) in [
+        (Program::Redis8_6, "delex", "can destroy other keys"),
+        (Program::Valkey9_1, "delifeq", "leases are lost while the server's memory is full"),
+    ] {
         if !is_installed(program) {
             continue;
         }
         let server = Server::start_program(program);
         let (code, errors, warned) = grant(&server, "~* +@all -@scripting", &[]);
         assert_eq!((code, errors.len(), warned.len()), (0, 0, 1), "{errors:?} {warned:?}");
-        assert!(warned[0].contains("leases are lost while the server's memory is full"));
+        assert!(warned[0].contains(price), "{warned:?}");
         let (code, errors, _) = grant(&server, &format!("~* +@all -@scripting -{delete}"), &[]);
         let expected = format!("refuses {}: NOPERM", delete.to_uppercase());
         assert!(code == 5 && errors[0].contains(&expected), "{errors:?}");
