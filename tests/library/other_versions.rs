@@ -36,26 +36,50 @@ fn failovers_on_valkey_9_1() {
     fail_over(Program::Valkey9_1);
 }
 
-/// Redis 8.6 loses a key if `SET IFEQ` runs while its table of keys shrinks. With that command, about every second
-/// round would lose one.
+/// Renews locks while the server's table of keys shrinks. Returns the first round in which a lock does not work.
+async fn first_failed_round(server: &Server, rounds: usize) -> Option<usize> {
+    let client = Client::builder().node(server.url()).ttl(LONG_TTL).connect().await.unwrap();
+    let play = async |round| {
+        let mut guards = Vec::new();
+        for number in 0..64 {
+            guards.push(client.try_acquire(&format!("{round}:{number}")).await.ok()?);
+        }
+        while let Some(last) = guards.pop() {
+            last.release().await.ok()?;
+            // The table shrinks when it is an eighth full.
+            for guard in guards.iter().filter(|_| guards.len() <= 8) {
+                guard.extend().await.ok()?;
+            }
+        }
+        Some(())
+    };
+    for round in 0..rounds {
+        if play(round).await.is_none() {
+            return Some(round);
+        }
+    }
+    None
+}
+
 #[tokio::test]
 #[ignore = "needs other programs"]
 async fn a_renewal_spares_other_locks_while_the_server_gets_emptier() {
     for program in programs() {
-        let server = Server::start_program(program);
-        let client = Client::builder().node(server.url()).ttl(LONG_TTL).connect().await.unwrap();
-        for round in 0..40 {
-            let mut guards = Vec::new();
-            for number in 0..64 {
-                guards.push(client.acquire(&format!("{round}:{number}")).await.unwrap());
-            }
-            while let Some(last) = guards.pop() {
-                last.release().await.unwrap();
-                // The table shrinks when it is an eighth full.
-                for guard in guards.iter().filter(|_| guards.len() <= 8) {
-                    assert!(guard.extend().await.is_ok(), "{program:?} has lost {}", guard.key());
-                }
-            }
+        let failed = first_failed_round(&Server::start_program(program), 40).await;
+        assert_eq!(failed, None, "{program:?}");
+    }
+}
+
+/// Without `GET`, the client must renew with `SET IFEQ`. Chance decides the round, since the server seeds its hashes.
+#[tokio::test]
+#[ignore = "needs other programs"]
+async fn set_ifeq_destroys_other_locks_in_redis_8_6_but_not_in_valkey() {
+    for (program, rounds) in [(Program::Redis8_6, 1_000), (Program::Valkey9_1, 40)] {
+        if is_installed(program) {
+            let server = Server::start_program(program);
+            server.query::<()>(&["ACL", "SETUSER", "default", "-get"]);
+            let failed = first_failed_round(&server, rounds).await;
+            assert_eq!(failed.is_some(), program == Program::Redis8_6, "{program:?}: {failed:?}");
         }
     }
 }

@@ -78,7 +78,7 @@ async fn locks_need_scripts_only_on_older_servers() {
 #[tokio::test]
 #[ignore = "needs other programs"]
 async fn newer_servers_renew_for_a_user_whose_scripts_could_not() {
-    for program in programs().into_iter().filter(|it| delete_command(*it).is_some()) {
+    for program in programs().filter(|it| delete_command(*it).is_some()) {
         for lack in ["-get", "-pexpire"] {
             lock(&start(program, &format!("+@all {lack}")), 1).await;
         }
