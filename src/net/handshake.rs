@@ -84,7 +84,7 @@ impl ServerInfo {
         if self.has_risky_set_ifeq && self.capabilities.set_ifeq {
             missing.push(MissingPermission {
                 rules: "+@scripting +get +pexpire",
-                lost: "renewals use SET IFEQ, which in Redis 8.6 and 8.8 can destroy other keys, also \
+                lost: "renewals use SET IFEQ, which in Redis 8.6 and 8.8 can destroy other keys, such as \
                        locks, or crash the server",
             });
         } else if !self.capabilities.scripts && !self.capabilities.set_ifeq {
