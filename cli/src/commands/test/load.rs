@@ -16,44 +16,65 @@ pub(super) struct Load {
     samples: usize,
     last: Option<Instant>,
     processes: Vec<String>,
-    /// By the ID of a thread: its time on a CPU, and waiting for one.
-    times: BTreeMap<String, Duration>,
+    /// By their IDs, at the last sample.
+    threads: BTreeMap<String, Thread>,
+}
+
+#[derive(PartialEq, Eq)]
+struct Thread {
+    /// Its time on a CPU, and waiting for one. The system adds a wait only when it ends.
+    time: Duration,
+    is_ready: bool,
 }
 
 impl Load {
     /// Since the last call. The times of several threads are added, up to the time that has passed.
     pub(super) fn busy_time(&mut self, job: &Job) -> Duration {
-        let now = leasehold_rig::now();
-        let passed = self.last.replace(now).map_or(INTERVAL, |last| now - last);
         if self.samples.is_multiple_of(SAMPLES_PER_SEARCH) {
             self.processes = job.processes().iter().map(|process| process.id.to_string()).collect();
         }
         self.samples += 1;
-        let mut unvisited = self.processes.clone();
-        let (mut busy, mut times) = (Duration::ZERO, BTreeMap::new());
-        while let Some(process) = unvisited.pop() {
-            for thread in
-                fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten()
-            {
-                let read = |name| fs::read_to_string(thread.path().join(name)).unwrap_or_default();
-                let id = thread.file_name().to_string_lossy().into_owned();
-                if times.contains_key(&id) {
-                    break;
-                }
-                let time = ready_time(&read("schedstat"));
-                // The system adds a wait only when it ends.
-                busy += if is_ready(&read("stat")) {
-                    passed
-                } else {
-                    time.saturating_sub(self.times.get(&id).copied().unwrap_or_default())
-                };
-                times.insert(id, time);
-                unvisited.extend(read("children").split_whitespace().map(str::to_owned));
-            }
-        }
-        self.times = times;
-        busy.min(passed)
+        self.sample()
     }
+
+    /// The busy time of the known processes and their descendants since the last sample.
+    fn sample(&mut self) -> Duration {
+        let threads = threads_of(&self.processes);
+        // A child may end after its parent was seen to wait for it, and the children that have ended take their times
+        // with them. So a job that has run at all gets a second look.
+        let is_busy = is_any_ready(&threads)
+            || threads != self.threads && is_any_ready(&threads_of(&self.processes));
+        let before = |id| self.threads.get(id).map_or(Duration::ZERO, |thread| thread.time);
+        let time = threads.iter().map(|(id, thread)| thread.time.saturating_sub(before(id))).sum();
+        self.threads = threads;
+        // Looking takes time, above all on a busy machine. The caller takes the result to reach up to the present.
+        let now = leasehold_rig::now();
+        let passed = self.last.replace(now).map_or(INTERVAL, |last| now - last);
+        if is_busy { passed } else { passed.min(time) }
+    }
+}
+
+/// The threads of these processes and of their descendants, by their IDs.
+fn threads_of(processes: &[String]) -> BTreeMap<String, Thread> {
+    let (mut unvisited, mut threads) = (processes.to_vec(), BTreeMap::new());
+    while let Some(process) = unvisited.pop() {
+        for thread in fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten()
+        {
+            let read = |name| fs::read_to_string(thread.path().join(name)).unwrap_or_default();
+            let id = thread.file_name().to_string_lossy().into_owned();
+            if threads.contains_key(&id) {
+                break;
+            }
+            let time = ready_time(&read("schedstat"));
+            threads.insert(id, Thread { time, is_ready: is_ready(&read("stat")) });
+            unvisited.extend(read("children").split_whitespace().map(str::to_owned));
+        }
+    }
+    threads
+}
+
+fn is_any_ready(threads: &BTreeMap<String, Thread>) -> bool {
+    threads.values().any(|thread| thread.is_ready)
 }
 
 fn ready_time(schedstat: &str) -> Duration {
@@ -66,4 +87,35 @@ fn ready_time(schedstat: &str) -> Duration {
 /// Whether it runs, or waits for a CPU or the disk. Its name may contain parentheses.
 fn is_ready(stat: &str) -> bool {
     stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with(['R', 'D']))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    /// In how many of these samples a script seems to have rested for a while.
+    fn rests(script: &str, samples: usize) -> usize {
+        let mut shell = Command::new("sh").args(["-c", script]).spawn().unwrap();
+        let mut load = Load { processes: vec![shell.id().to_string()], ..Load::default() };
+        load.sample();
+        let rests = (0..samples).filter(|_| {
+            let before = load.last.unwrap();
+            std::thread::sleep(Duration::from_millis(1));
+            load.sample() < load.last.unwrap() - before
+        });
+        let rests = rests.count();
+        shell.kill().and_then(|()| shell.wait()).unwrap();
+        rests
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn a_script_that_runs_one_short_command_after_another_does_not_rest() {
+        // Both looks of a sample can miss, but fewer than one sample in a thousand does.
+        let rests = rests("while :; do now=$(date); done", 4000);
+        assert!(rests < 20, "{rests}");
+        assert!(self::rests("exec sleep 60", 1000) > 0);
+    }
 }

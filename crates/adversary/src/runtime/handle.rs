@@ -93,9 +93,10 @@ impl CopyHandle {
         self.proxy.driver.awake().await;
     }
 
-    /// For this long since the last call, one of its threads has been running or ready to run.
+    /// For this long since the last call, one of its threads has been running or ready to run. After the first call,
+    /// the copy counts as silent only up to the latest one, so keep calling this.
     pub fn was_busy(&self, time: Duration) {
-        self.proxy.update(|_, run, copy| run.copies[copy].busy += time.as_micros() as Micros);
+        self.proxy.update(|_, run, copy| run.note_sample(copy, time.as_micros() as Micros));
     }
 
     /// The web server or worker that has crashed with this copy is ready again.

@@ -83,6 +83,8 @@ pub(crate) struct CopyState {
     pub(crate) exit: Option<Exit>,
     /// For how long one of its threads has been running or ready to run, if the system tells.
     pub(crate) busy: Micros,
+    /// When its threads were last sampled. Whether they have been busy since is not known yet.
+    pub(crate) sampled: Option<Micros>,
     pub(crate) outages: [Option<Outage>; MAX_NODES],
     /// Whether its worker is to get no job. See [`RunState::suspend_worker`].
     pub(crate) is_worker_suspended: bool,
@@ -201,6 +203,13 @@ impl RunState {
     /// Logs what the scheduler has done.
     pub(crate) fn note(&mut self, copy: usize, what: Scheduling) {
         self.record(copy, Event::Scheduled(what));
+    }
+
+    /// The threads of a copy have just been sampled, and one was running or ready to run for this long since the sample
+    /// before.
+    pub(crate) fn note_sample(&mut self, copy: usize, busy: Micros) {
+        self.copies[copy].busy += busy;
+        self.copies[copy].sampled = Some(self.now());
     }
 
     /// The leases of all copies.

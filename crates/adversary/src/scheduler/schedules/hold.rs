@@ -162,7 +162,7 @@ impl Hold {
     /// timeout does not fire while they have the lock.
     fn begin(&mut self, copies: &mut Copies, sender: usize, held: Held, run: &mut RunState) {
         self.began = Some(run.now());
-        self.own = WaitDetector::new(copies, self.rule.copy, 0, run);
+        self.own = WaitDetector::new(copies, self.rule.copy, 0, self.rule.until, run);
         if self.rule.target == Target::Attempt {
             run.note_start(sender);
             run.swap_numbers(sender, self.rule.copy);
@@ -187,7 +187,7 @@ impl Hold {
         }
         for copy in copies.all().filter(|copy| *copy != held) {
             let start_up = copies.admit(copy, run);
-            self.others.insert(copy, WaitDetector::new(copies, copy, start_up, run));
+            self.others.insert(copy, WaitDetector::new(copies, copy, start_up, until, run));
         }
     }
 
@@ -244,7 +244,7 @@ impl Hold {
         };
         run.needs_tick.set(measures_silence);
         for detector in self.others.values_mut().chain([&mut self.own]) {
-            detector.tick(run, self.rule.until != Until::OthersWait);
+            detector.silence.tick(run);
         }
         match (self.rule.until, self.others_admitted) {
             (Until::Elapsed(time), _) => {
@@ -328,7 +328,7 @@ impl Hold {
             let Some((done, section)) = interleaving.after_denial(*copy) else { return false };
             let has_entered_section = !done.common(section).is_empty();
             let gap = profile.baseline(*copy).gap;
-            let is_silent = run.now() > detector.last_progress + QUIET + SLOWDOWN * gap;
+            let is_silent = detector.silence.length() > QUIET + SLOWDOWN * gap;
             has_entered_section
                 && (section.calls.is_empty() || is_silent && detector.is_blocked(profile, run))
         };

@@ -2,15 +2,16 @@
 //! asked for, it only delays messages and processes. So a wrong guess that a copy waits can miss a bug, but cannot
 //! invent one.
 //!
-//! `copies` lets the copies in and ends them, `hold` carries out one rule, and `waiting` tells when a copy waits.
-//! `routing` decides which worker gets a job. `lockstep` is the one order that no rules describe, and `survey`
-//! has a scheduler for runs that only observe.
+//! `copies` lets the copies in and ends them, `hold` carries out one rule, and `waiting` tells when a copy waits,
+//! by what `silence` measures. `routing` decides which worker gets a job. `lockstep` is the one order that no rules
+//! describe, and `survey` has a scheduler for runs that only observe.
 //! `campaign/schedules/mod.rs` defines the terms. Besides, a copy's *gate* keeps its requests back until it may run.
 
 mod copies;
 mod hold;
 mod lockstep;
 mod routing;
+mod silence;
 mod survey;
 mod waiting;
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::copies::Copies;
+use super::silence::Silence;
 use super::{QUIET, SETTLING, SLOWDOWN};
 use crate::log::{Call, End, Micros, Scheduling};
 use crate::profile::play::Play;
@@ -25,8 +26,7 @@ struct Delayed {
     since: Micros,
     /// How long the copy must be idle to show that it waits for the request.
     rest: Micros,
-    /// The copy's busy time when the delay began.
-    busy: Micros,
+    silence: Silence,
     /// Whether the copy has sent another request meanwhile.
     is_overtaken: bool,
 }
@@ -60,8 +60,8 @@ impl Surveyor {
                 CallId { server: call.server.clone(), request: name.to_owned(), number: *count };
             if let Ok(index) = delays.binary_search_by_key(&&id, |(id, _)| id) {
                 let rest = self.required_rest(delays[index].1);
-                let delayed =
-                    Delayed { since: run.now(), rest, busy: busy(run), is_overtaken: false };
+                let silence = Silence::new(run.now(), 0..run.copies.len(), run);
+                let delayed = Delayed { since: run.now(), rest, silence, is_overtaken: false };
                 self.delayed.insert(connection, delayed);
             }
         }
@@ -75,11 +75,6 @@ impl Surveyor {
         let hold = if is_like_hold { usual.longest_silence().max(QUIET) } else { 0 };
         hold.max(2 * pause) + SETTLING
     }
-}
-
-/// For how long threads of the program have been running or ready to run.
-fn busy(run: &RunState) -> Micros {
-    run.copies.iter().map(|copy| copy.busy).sum()
 }
 
 impl Scheduler for Surveyor {
@@ -100,9 +95,12 @@ impl Scheduler for Surveyor {
         if !self.delayed.contains_key(&message.connection) {
             self.arrive(call, message.connection, run);
         }
-        let Some(delayed) = self.delayed.get(&message.connection) else { return Decision::Deliver };
+        let Some(delayed) = self.delayed.get_mut(&message.connection) else {
+            return Decision::Deliver;
+        };
+        delayed.silence.tick(run);
         let passed = run.now() - delayed.since;
-        let has_rested = passed - (busy(run) - delayed.busy) > delayed.rest;
+        let has_rested = delayed.silence.length() > delayed.rest;
         let has_gone_on = delayed.is_overtaken || message.has_hung_up;
         let has_time_left = passed < SLOWDOWN * delayed.rest + QUIET;
         if !has_rested && !has_gone_on && has_time_left {

@@ -1,23 +1,21 @@
 //! Whether a copy has come to wait during a hold.
 //!
-//! A copy waits once it has been silent for longer than in the serial run. Time in which one of its threads was ready
-//! to run, or in which the machine has kept the scheduler from running, is no silence. So load only makes a hold
-//! longer. The exception is a short hold, `Until::OthersWait`, in which a busy copy can count as silent.
+//! A copy waits once it has been silent for longer than in the serial run. A busy copy is not [silent](Silence), so
+//! load only makes a hold longer. The exception is a short hold, `Until::OthersWait`.
 
 use std::collections::BTreeMap;
 
 use super::copies::Copies;
+use super::silence::Silence;
 use super::{QUIET, SLOWDOWN};
 use crate::guesses::template::digest;
-use crate::log::{Answer, Call, Effect, Entry, HoldEnd, Key, MS, Micros, Request, SECOND};
+use crate::log::{Answer, Call, Effect, Entry, HoldEnd, Key, Micros, Request, SECOND, Until};
 use crate::scheduler::RunState;
 use crate::{Profile, Role};
 
 /// A silence that nothing explains must last this much longer than usual, since a waiter may do what no copy does
 /// alone.
 const UNEXPLAINED: Micros = SECOND;
-/// A tick that comes later than this was delayed.
-const PUNCTUAL: Micros = 25 * MS;
 
 /// Follows one copy from the moment when it was held or let in, to tell when it waits.
 #[derive(Default)]
@@ -28,12 +26,8 @@ pub(super) struct WaitDetector {
     since: Micros,
     /// When the copy sent the first request of its job, or else when we began to follow it.
     began: Micros,
-    last_tick: Micros,
-    /// The copy's [busy](crate::scheduler::CopyState::busy) time at the last tick.
-    busy: Micros,
-    /// The time from which the copy's silence counts: that of its last progress, or before any, when its first request
-    /// is overdue. Each tick moves this later by the time that was no silence.
-    pub(super) last_progress: Micros,
+    /// Counts from the copy's last progress, or before any, from when its first request is overdue.
+    pub(super) silence: Silence,
     counts: BTreeMap<String, usize>,
     lines: usize,
     /// For each key at each server: its lock, and how often the copy was denied since the key last changed hands.
@@ -52,11 +46,12 @@ pub(super) struct WaitDetector {
 
 impl WaitDetector {
     /// Starts to follow a copy. If its process is only being started, silence counts from well after its usual
-    /// `start_up`.
+    /// `start_up`. A short hold does not discount busy time, so that it ends even if a thread never rests.
     pub(super) fn new(
         copies: &Copies,
         copy: usize,
         start_up: Micros,
+        until: Until,
         run: &RunState,
     ) -> WaitDetector {
         let now = run.now();
@@ -64,8 +59,6 @@ impl WaitDetector {
             copy,
             sharing_copies: copies.harness().shares_proxy().then_some(copies.all().len()),
             since: now,
-            last_tick: now,
-            last_progress: now + SLOWDOWN * start_up,
             ..WaitDetector::default()
         };
         let is_of_job = |entry: &&Entry| {
@@ -73,28 +66,14 @@ impl WaitDetector {
             call.is_some_and(|call| !copies.play.profile.is_idle(call))
         };
         let began = run.log.entries.iter().find(is_of_job).map_or(now, |entry| entry.at);
-        WaitDetector { busy: detector.busy_time(run), began, ..detector }
+        let watched = copies.all().filter(|it| detector.is_own(*it) && until != Until::OthersWait);
+        let silence = Silence::new(now + SLOWDOWN * start_up, watched, run);
+        WaitDetector { began, silence, ..detector }
     }
 
     /// Whether an entry that is logged for `copy` may be of the followed copy. Behind a shared proxy, any may.
     fn is_own(&self, copy: usize) -> bool {
         copy == self.copy || self.sharing_copies.is_some()
-    }
-
-    /// For how long a thread of the followed copy has been running or ready to run.
-    fn busy_time(&self, run: &RunState) -> Micros {
-        let own = (0..).zip(&run.copies).filter(|(copy, _)| self.is_own(*copy));
-        own.map(|(_, copy)| copy.busy).sum()
-    }
-
-    /// Takes the time since the last tick out of the copy's silence, as far as the copy was busy or this tick is late.
-    /// A copy that computes, or that a loaded machine does not run, is not waiting. A short hold does not discount busy
-    /// time, so that it ends even if a thread never rests.
-    pub(super) fn tick(&mut self, run: &RunState, discounts_busy_time: bool) {
-        let busy = if discounts_busy_time { self.busy_time(run) } else { self.busy };
-        let passed = run.now() - std::mem::replace(&mut self.last_tick, run.now());
-        self.last_progress += (busy - self.busy).min(passed).max(passed - PUNCTUAL);
-        self.busy = busy;
     }
 
     /// Takes an entry of any copy into account. A request or a usual line of the followed copy is progress, but only as
@@ -112,7 +91,7 @@ impl WaitDetector {
         {
             self.lines += 1;
             if self.lines <= usual.lines * self.sharing_copies.unwrap_or(1) {
-                self.last_progress = self.last_progress.max(*at);
+                self.silence.since = self.silence.since.max(*at);
             }
         }
     }
@@ -146,7 +125,7 @@ impl WaitDetector {
             None => profile.baselines.iter().any(|it| it.may_end_wait(call)),
         };
         if !self.repeats_request {
-            self.last_progress = at;
+            self.silence.since = at;
         }
         if may_wait_for_copy || !self.repeats_request {
             self.polls = self.repeats_request;
@@ -183,9 +162,9 @@ impl WaitDetector {
     pub(super) fn is_silent(&self, profile: &Profile, run: &RunState) -> bool {
         let margin = if self.unanswered(run).next().is_some() { QUIET } else { 0 };
         let usual = profile.baseline(self.copy);
-        let may_be_asleep =
-            !profile.is_service() && run.now() < usual.end_of_sleep(self.began, self.last_progress);
-        !may_be_asleep && run.now() > self.last_progress + usual.longest_silence() + margin
+        let Silence { since, until, .. } = self.silence;
+        let may_be_asleep = !profile.is_service() && until < usual.end_of_sleep(self.began, since);
+        !may_be_asleep && self.silence.length() > usual.longest_silence() + margin
     }
 
     /// Why a copy that runs during the hold gets no further, or `None` if it still may. It waits for the lock if it was
@@ -193,7 +172,7 @@ impl WaitDetector {
     /// by a little if something explains that, such as an unanswered query, and by a second if nothing does. Such a
     /// silence does not count between the release of a key that denied the copy and its next attempt.
     pub(super) fn why_waiting(&self, profile: &Profile, run: &RunState) -> Option<HoldEnd> {
-        let silence = run.now() - self.last_progress;
+        let silence = self.silence.length();
         let new = run.leases().filter(|lease| lease.from > self.since && lease.covers(run.now()));
         let newly_locked = Vec::from_iter(new.map(|lease| &lease.key));
         // A key that was locked during the hold is not the held copy's. A thread may wait for another of its own copy.
