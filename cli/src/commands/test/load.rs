@@ -16,13 +16,13 @@ pub(super) struct Load {
     samples: usize,
     last: Option<Instant>,
     processes: Vec<String>,
-    /// By their IDs, at the last sample.
+    /// The job's threads at the last sample, by their IDs.
     threads: BTreeMap<String, Thread>,
 }
 
 #[derive(PartialEq, Eq)]
 struct Thread {
-    /// Its time on a CPU, and waiting for one. The system adds a wait only when it ends.
+    /// How long the thread has run or waited for a CPU. Linux counts a wait only once it is over.
     time: Duration,
     is_ready: bool,
 }
@@ -47,7 +47,7 @@ impl Load {
         let before = |id| self.threads.get(id).map_or(Duration::ZERO, |thread| thread.time);
         let time = threads.iter().map(|(id, thread)| thread.time.saturating_sub(before(id))).sum();
         self.threads = threads;
-        // Looking takes time, above all on a busy machine. The caller takes the result to reach up to the present.
+        // The clock is read last, because reading /proc takes time and the sample must reach up to the present.
         let now = leasehold_rig::now();
         let passed = self.last.replace(now).map_or(INTERVAL, |last| now - last);
         if is_busy { passed } else { passed.min(time) }

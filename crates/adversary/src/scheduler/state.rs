@@ -83,7 +83,7 @@ pub(crate) struct CopyState {
     pub(crate) exit: Option<Exit>,
     /// For how long one of its threads has been running or ready to run, if the system tells.
     pub(crate) busy: Micros,
-    /// When its threads were last sampled. Whether they have been busy since is not known yet.
+    /// When the copy's threads were last sampled. Whether they have been busy since is not known yet.
     pub(crate) sampled: Option<Micros>,
     pub(crate) outages: [Option<Outage>; MAX_NODES],
     /// Whether its worker is to get no job. See [`RunState::suspend_worker`].
@@ -205,8 +205,8 @@ impl RunState {
         self.record(copy, Event::Scheduled(what));
     }
 
-    /// The threads of a copy have just been sampled, and one was running or ready to run for this long since the sample
-    /// before.
+    /// Records a sample of a copy's threads. `busy` is how long one of them was running or ready to run since the
+    /// previous sample.
     pub(crate) fn note_sample(&mut self, copy: usize, busy: Micros) {
         self.copies[copy].busy += busy;
         self.copies[copy].sampled = Some(self.now());

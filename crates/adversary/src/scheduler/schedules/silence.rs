@@ -14,7 +14,7 @@ const PUNCTUAL: Micros = 25 * MS;
 pub(super) struct Silence {
     /// The time from which the silence counts. Each tick moves this later by the time that was no silence.
     pub(super) since: Micros,
-    /// Up to when it is known whether the copies were busy.
+    /// The time of the latest sample. Whether the copies have been busy since is not known yet.
     pub(super) until: Micros,
     last_tick: Micros,
     /// The number of each copy, and its [busy](crate::scheduler::CopyState::busy) time at the last tick.
@@ -49,8 +49,8 @@ impl Silence {
             (total, longest) = (total + busy, longest.max(busy));
             self.until = self.until.min(copy.sampled.unwrap_or(now));
         }
-        // The times of several copies may overlap. But samples and ticks are not in step, so that of one copy can well
-        // be more than has passed since the last tick.
+        // The times of several copies may overlap. But samples and ticks are not in step, so one copy's busy time can
+        // exceed the time since the last tick.
         let busy = total.min(passed).max(longest);
         // A stall can show twice, as a late tick and then as busy time. That must not reach into the future. Only a
         // silence that was still to begin, as after a start-up, may be put off further.

@@ -26,7 +26,7 @@ pub(super) struct WaitDetector {
     since: Micros,
     /// When the copy sent the first request of its job, or else when we began to follow it.
     began: Micros,
-    /// Counts from the copy's last progress, or before any, from when its first request is overdue.
+    /// The copy's silence since its last progress. Before any progress, it begins when the first request is overdue.
     pub(super) silence: Silence,
     counts: BTreeMap<String, usize>,
     lines: usize,
