@@ -42,7 +42,7 @@ runs:
     - name: Look for an earlier build
       id: cache
       if: steps.prepare.outputs.cache-key != ''
-      uses: actions/cache/restore@v4
+      uses: actions/cache/restore@v5
       with:
         key: ${{ steps.prepare.outputs.cache-key }}
         path: ${{ steps.prepare.outputs.cache-path }}
@@ -61,7 +61,7 @@ runs:
     # Not at the end of the job, where a lock that fails would prevent it.
     - name: Keep the build
       if: steps.prepare.outputs.cache-key != '' && steps.cache.outputs.cache-hit != 'true'
-      uses: actions/cache/save@v4
+      uses: actions/cache/save@v5
       with:
         key: ${{ steps.prepare.outputs.cache-key }}
         path: ${{ steps.prepare.outputs.cache-path }}

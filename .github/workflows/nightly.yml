@@ -47,7 +47,7 @@ jobs:
         with:
           node-version: 20
 
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
 

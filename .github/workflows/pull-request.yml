@@ -43,12 +43,12 @@ jobs:
         with:
           node-version: 20
 
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
 
       # Only Cargo's own builds are kept. The servers and linters in target/ are installed again.
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: |
             /usr/local/cargo/registry

@@ -24,7 +24,7 @@ jobs:
       # All shards and the merge need the same build.
       - run: mkdir bin && cp "$(command -v leasehold)" bin
 
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: program
           path: bin/leasehold
@@ -39,7 +39,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
 
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           name: program
 
@@ -52,7 +52,7 @@ jobs:
           chmod +x leasehold
           ./leasehold sim lock.toml --seeds 0..20000000 --for 5h --shard "$INDEX/$COUNT" --json >"$INDEX.json" || [ $? -eq 1 ]
 
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: ${{ always() }}
         with:
           name: shard-${{ matrix.shard }}
@@ -63,7 +63,7 @@ jobs:
     if: ${{ !cancelled() }}
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           merge-multiple: true
 
@@ -72,7 +72,7 @@ jobs:
           chmod +x leasehold
           ./leasehold merge ./*.json --junit results/sim.xml --save results
 
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: ${{ !cancelled() }}
         with:
           name: results

@@ -26,7 +26,7 @@ jobs:
         with:
           check: lock.toml
 
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: ${{ !cancelled() }}
         with:
           name: lock-results
