@@ -1,4 +1,4 @@
-//! Every command, flag and named value of the releases db5fa1c, b36f5d9 and 0.1.1 to 0.1.5 must
+//! Every command, flag and named value of the releases db5fa1c, b36f5d9 and 0.1.1 to 0.1.6 must
 //! still be accepted. Left out are the hidden commands that only the program itself calls.
 
 use clap::Parser;
@@ -312,6 +312,22 @@ fn the_options_for_programs_in_0_1_5_are_accepted() {
         "test --serve ./server --worker ./worker --verify ./check --instances 1 --crash -- true",
     );
     accepts("test --allow never_recovers --require never_recovers -- true");
+}
+
+#[test]
+fn the_options_of_0_1_6_are_accepted() {
+    accepts_each("replay --junit a.xml", "a.trace folder 7");
+    accepts("replay 7 --description a.toml --junit a.xml --json");
+}
+
+#[cfg(servers)]
+#[test]
+fn the_options_of_0_1_6_for_servers_are_accepted() {
+    accepts_each("test --virtual-time", "jobs --json");
+    accepts("test --virtual-time --replay a.toml --key orders:* -- ls -l");
+    accepts("init a.toml --virtual-time -- ls -l");
+    accepts("validate 7 --description a.toml --property two_holders --junit a.xml --json");
+    accepts_each("validate a.trace folder --junit a.xml", "-v --verbose");
 }
 
 #[test]

@@ -47,6 +47,7 @@ mod v0_1_1;
 mod v0_1_3;
 mod v0_1_4;
 mod v0_1_5;
+mod v0_1_6;
 
 fn connecting(tls: rustls::ClientConfig) {
     let builder = Client::builder()

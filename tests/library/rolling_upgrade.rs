@@ -57,6 +57,9 @@ static V0_1_4: Release =
 static V0_1_5: Release =
     Release::new("726dfce203cc79e52a0bae4ea27c827b57303d7b", &["hand_over", "label"]);
 
+static V0_1_6: Release =
+    Release::new("d8daf8d13f1bf8fe75a330441a1ce77830fd7b87", &["hand_over", "label"]);
+
 /// Builds [`SOURCE`] as a program of the released package, with that release's dependencies.
 fn build(commit: &str, abilities: &[&str]) -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(commit);
@@ -286,7 +289,8 @@ test_release!(v0_1_1_nightly, V0_1_1, read_each_others_labels);
 test_release!(v0_1_2_nightly, V0_1_2, read_each_others_labels);
 test_release!(v0_1_3_nightly, V0_1_3, read_each_others_labels);
 test_release!(v0_1_4_nightly, V0_1_4, read_each_others_labels);
-test_release!(v0_1_5, V0_1_5, read_each_others_labels);
+test_release!(v0_1_5_nightly, V0_1_5, read_each_others_labels);
+test_release!(v0_1_6, V0_1_6, read_each_others_labels);
 
 fn read_each_others_labels(release: &Release) {
     let servers = servers(1);

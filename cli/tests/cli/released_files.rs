@@ -15,6 +15,7 @@ mod v0_1_2;
 mod v0_1_3;
 mod v0_1_4;
 mod v0_1_5;
+mod v0_1_6;
 
 /// Searches the case in `expected.json`.
 pub(crate) const CHECK_EXPECTED: &str = "check --scope hazards --lifecycle detached --extend touch \
@@ -49,7 +50,7 @@ impl Files {
     /// that are named after their commits.
     pub(crate) fn of_all_releases() -> Files {
         let files = Files::copy_of(&["files", "b36f5d9"]);
-        for commit in ["1d794d2", "d72e991", "dfb613dc", "26d07f72", "726dfce2"] {
+        for commit in ["1d794d2", "d72e991", "dfb613dc", "26d07f72", "726dfce2", "d8daf8d1"] {
             copy(&released(commit), &files.path().join(commit));
         }
         files

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::released_files::Files;
 
-const FIELDS: [&str; 7] = [
+const FIELDS: [&str; 8] = [
     include_str!("../released/json-fields.txt"),
     include_str!("../released/b36f5d9/json-fields.txt"),
     include_str!("../released/1d794d2/json-fields.txt"),
@@ -19,6 +19,7 @@ const FIELDS: [&str; 7] = [
     include_str!("../released/dfb613dc/json-fields.txt"),
     include_str!("../released/26d07f72/json-fields.txt"),
     include_str!("../released/726dfce2/json-fields.txt"),
+    include_str!("../released/d8daf8d1/json-fields.txt"),
 ];
 
 /// Each command line with its fields. A line is repeated if a later release added fields.
@@ -117,7 +118,8 @@ fn commands_keep_their_fields() {
 fn test_keeps_its_fields() {
     let files = Files::of_all_releases();
     let lines = sections().map(|(line, _)| line);
-    for line in lines.filter(|line| line.starts_with("test ") && !line.contains("--replay")) {
+    let tests = lines.filter(|line| line.starts_with("test ") && !line.contains("--replay"));
+    for line in BTreeSet::from_iter(tests) {
         assert_released_fields(line, &files.json(line).1);
     }
 }

@@ -1,6 +1,5 @@
 //! The seeds of version 0.1.5 (commit 726dfce2) kill processes and reach the data server by its URL.
-//! The numbers in the tests are those that the release's library gave. `.ci/nightly api` compares
-//! the rest of its API.
+//! The numbers in the tests are those that the release's library gave.
 
 use leasehold::testing::{Coverage, FaultKind, Seeds, simulate};
 

@@ -191,7 +191,8 @@ pub(super) fn plans_are_written_the_same(files: &Files) {
         let read: PlanFile = text.parse().unwrap();
         let work = read.work.as_deref();
         let written = PlanFile::new(read.hazard, read.nodes, &read.lock, work, &read.plan())
-            .for_service(read.service_time);
+            .for_service(read.service_time)
+            .with_patience(read.patience);
         assert_eq!(without_comments(&written.to_string()), without_comments(&text));
     }
 }
