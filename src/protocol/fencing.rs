@@ -85,6 +85,11 @@ impl Fencing {
         Fencing { stage: Stage::BeforeRecount, ..Fencing::default() }
     }
 
+    /// Whether a lease that has not started yet is sure to need a renewal for its token.
+    pub fn needs_renewal(&self, config: &Config) -> bool {
+        self.stage == Stage::BeforeRecount || config.quorum() > 1
+    }
+
     /// Whether a node must count after an extend, too.
     pub fn is_recounting(&self) -> bool {
         matches!(self.stage, Stage::Recounting | Stage::RecountingAgain)

@@ -72,7 +72,7 @@
 //! [`retry`] (when to try again), [`sharing`] (when other clients get the lock), [`process`] and
 //! [`restart_guard`] (which server process replies, and since when its replies count), [`primary`] (which server
 //! to use during a failover), [`replicas`] (which replies a `WAIT` confirms), [`placement`] (which shard of a
-//! cluster to use), [`several_keys`].
+//! cluster to use), [`several_keys`], [`permissions`] (which commands a server is sent).
 #![no_std]
 #![deny(missing_docs)]
 
@@ -88,6 +88,7 @@ pub mod instant;
 pub mod lease;
 pub mod managed;
 pub mod node_set;
+pub mod permissions;
 pub mod placement;
 pub mod primary;
 pub mod process;

@@ -152,6 +152,13 @@ impl<I: Instant, V: Copy> Lease<I, V> {
         self.phase == Phase::Held && !self.round.is_open()
     }
 
+    /// Whether the current renewal waits for `node`. If the node has refused the extend, the caller may then
+    /// send it again in another form, and report only the second reply. No release has been sent yet, so to
+    /// the lease that is one extend which took longer.
+    pub fn awaits_extend(&self, node: u8, now: I) -> bool {
+        self.believes(now) && self.round.awaits(node)
+    }
+
     /// The cause of loss that will be reported at `valid_until` if no renewal succeeds before.
     pub fn loss_at_end(&self) -> LossCause {
         let at_limit = self.hold_until == Some(self.valid_until);
