@@ -10,7 +10,7 @@ use tracing::Instrument;
 
 use crate::adoption;
 use crate::builder::Builder;
-use crate::clock::{Clock, span_of};
+use crate::clock::{Clock, duration_of, span_of};
 use crate::connect_error::{ConnectError, SettingsError};
 use crate::endpoint::IntoEndpoint;
 use crate::error::{AcquireError, ReleaseError, Released, WithLockError};
@@ -28,6 +28,7 @@ use crate::task::Message;
 use crate::task::publisher::Publisher;
 use crate::task::wait_queue::{RequestId, Waiter};
 use crate::ticket::Ticket;
+use crate::votes::Votes;
 
 /// Shared by all handles of a client.
 pub(crate) struct Shared {
@@ -57,6 +58,7 @@ pub(crate) struct AcquireOptions<'a> {
     pub(crate) counter: Option<&'a Arc<str>>,
     /// The value of the giver's keys, if the lock is adopted.
     pub(crate) givers_value: Option<&'a Arc<str>>,
+    pub(crate) has_min_hold: bool,
 }
 
 impl Shared {
@@ -66,13 +68,54 @@ impl Shared {
         let _ = self.messages.send(message);
     }
 
+    /// Whether a call that has failed with these votes should be repeated, because the user has got other
+    /// permissions since the nodes were probed. Waits for the nodes for at most `limit` or the node timeout.
+    pub(crate) async fn has_new_permissions(&self, votes: &Votes, limit: Option<Duration>) -> bool {
+        if !votes.lacks_permission {
+            return false;
+        }
+        let (changed, mut changes) = mpsc::unbounded_channel();
+        self.send(Message::ProbeAgain { prefix: self.prefix.clone(), changed });
+        let mut has_changed = false;
+        let probes = async {
+            while changes.recv().await.is_some() {
+                has_changed = true;
+            }
+        };
+        let node_timeout = duration_of(self.config.settings().node_timeout);
+        // The nodes that have answered in time may be enough.
+        let _ =
+            tokio::time::timeout(node_timeout.min(limit.unwrap_or(Duration::MAX)), probes).await;
+        has_changed
+    }
+
     pub(crate) async fn acquire(
+        self: &Arc<Shared>,
+        key: &Key,
+        config: Result<&Arc<Config>, &SettingsError>,
+        mut options: AcquireOptions<'_>,
+    ) -> Result<Guard, AcquireError> {
+        let started = options.timeout.map(|limit| (self.clock.now(), limit));
+        let time_left =
+            || started.map(|(at, limit)| limit.saturating_sub(self.clock.elapsed_since(at)));
+        let result = self.request(key, config, options).await;
+        let Err(AcquireError::Unavailable { last, .. }) = &result else { return result };
+        // Boxed, or they would enlarge the future of every acquisition.
+        if !Box::pin(self.has_new_permissions(last, time_left())).await {
+            return result;
+        }
+        options.timeout = time_left();
+        Box::pin(self.request(key, config, options)).await
+    }
+
+    /// Puts one request into the queue of its key, and waits for the result.
+    async fn request(
         self: &Arc<Shared>,
         key: &Key,
         config: Result<&Arc<Config>, &SettingsError>,
         options: AcquireOptions<'_>,
     ) -> Result<Guard, AcquireError> {
-        let AcquireOptions { retry, timeout, counter, givers_value } = options;
+        let AcquireOptions { retry, timeout, counter, givers_value, has_min_hold } = options;
         let config = Arc::clone(config.map_err(|error| *error)?);
         if self.is_cluster && key.slot().is_none() {
             return Err(SettingsError::SeveralSlots.into());
@@ -102,6 +145,7 @@ impl Shared {
             config,
             counter: counter.cloned(),
             givers_value: givers_value.cloned(),
+            has_min_hold,
             retry: retry.into(),
             requested_at,
             time_limit: timeout.map(span_of),

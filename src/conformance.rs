@@ -8,7 +8,10 @@ use redis::{RedisConnectionInfo, Value};
 use crate::connect_error::NodeError;
 pub use crate::connect_error::explain_reply;
 use crate::key::Key;
-pub use crate::net::handshake::{Capabilities, Delete, MissingPermission, ServerInfo};
+pub use crate::net::capabilities::{Capabilities, MissingPermission};
+pub use crate::net::handshake::ServerInfo;
+use crate::net::listener::CHANNEL_PREFIX;
+pub use crate::net::probes::commands_of_scripts;
 use crate::net::{handshake, resp, scripts};
 use crate::prefix::Prefix;
 use crate::protocol::{Answer, Command, Extend};
@@ -50,7 +53,8 @@ impl LeaseCommands {
                 resp::extend(out, capabilities, &self.key, self.token.text(), ttl_ms)
             }
             Command::Release => {
-                resp::release(out, capabilities, &self.key, self.token.text(), notify)
+                let channel_prefix = notify.then_some(CHANNEL_PREFIX);
+                resp::release(out, capabilities, &self.key, self.token.text(), channel_prefix)
             }
             Command::Kill => 0,
         }

@@ -327,11 +327,13 @@ impl NodeError {
 type Remedy = (&'static str, &'static str);
 
 /// Errors that last until someone changes the settings of the client or the server.
-const PERMANENT: [Remedy; 6] = [
+const PERMANENT: [Remedy; 8] = [
     ("NOAUTH", "add the password to the URL"),
     ("WRONGPASS", "correct the user and the password in the URL"),
     ("without any password configured", "remove the password from the URL"),
     ("NOPERM", "permit the command with `ACL SETUSER`"),
+    ("ACL failure in script", "permit the command with `ACL SETUSER`"),
+    ("The user executing the script can't", "permit the command with `ACL SETUSER`"),
     ("unknown command", "use a server that has this command"),
     ("DENIED", "set a password on the server, which ends its protected mode"),
 ];

@@ -188,6 +188,17 @@ impl Lease {
     /// [`ExtendError::Lost`] if it has ended; [`ExtendError::Closed`] if the client or its runtime
     /// has ended.
     pub async fn extend(&self) -> Result<Instant, ExtendError> {
+        match self.renew_once().await {
+            Err(ExtendError::Failed { last, .. })
+                if self.shared.has_new_permissions(&last, Some(self.remaining())).await =>
+            {
+                self.renew_once().await
+            }
+            result => result,
+        }
+    }
+
+    async fn renew_once(&self) -> Result<Instant, ExtendError> {
         let (reply, result) = oneshot::channel();
         let key = self.key.clone();
         self.shared.send(Message::Extend { request: self.request, key, reply });

@@ -81,7 +81,8 @@ impl Lock {
         })
     }
 
-    /// Disables automatic renewal. [`Lease::extend`] still renews the lease.
+    /// Disables automatic renewal. [`Lease::extend`] still renews the lease. Such a lock needs no
+    /// permission to renew, unless it is [fenced](Self::fenced) or has a [minimum hold](Self::min_hold).
     pub fn no_renewal(self) -> Lock {
         self.with(|options| options.renewal = false)
     }
@@ -158,7 +159,8 @@ impl Lock {
     ///
     /// # Errors
     /// [`AcquireError::Taken`] or [`AcquireError::Unavailable`] if the policy allows no more attempts;
-    /// `Unavailable` also if a majority of the nodes refuses the commands and retrying cannot help;
+    /// `Unavailable` also if a majority of the nodes refuses the commands and retrying cannot help, or if the
+    /// user lacks a permission to renew or release this lock, in which case no key is set;
     /// [`AcquireError::Settings`] if the options are invalid, [`AcquireError::Closed`] if the
     /// client or its runtime has ended.
     pub async fn acquire(&self) -> Result<Guard, AcquireError> {
@@ -224,8 +226,8 @@ impl Lock {
         timeout: Option<Duration>,
         givers_value: Option<&Arc<str>>,
     ) -> Result<Guard, AcquireError> {
-        let options =
-            AcquireOptions { retry, timeout, counter: self.counter.as_ref(), givers_value };
+        let (counter, has_min_hold) = (self.counter.as_ref(), self.min_hold.is_some());
+        let options = AcquireOptions { retry, timeout, counter, givers_value, has_min_hold };
         if let Some(time) = self.min_hold.filter(|time| *time > TTL_MAX) {
             return Err(SettingsError::MinHoldTooLong(time).into());
         }

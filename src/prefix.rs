@@ -38,6 +38,12 @@ impl Prefix {
         [&self.0, "handshake"].concat()
     }
 
+    /// The key for probes that would change an existing key. A user may have chosen a prefix such as `shop:`,
+    /// so its name is one that no application stores by chance.
+    pub(crate) fn unused_key(&self) -> String {
+        self.probe_key() + ":unused-5f0c2a9e71b4"
+    }
+
     /// The channel for the releases of a key is this text and the key.
     pub(crate) fn channels(&self) -> String {
         [&self.0, "released:"].concat()

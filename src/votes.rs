@@ -8,9 +8,11 @@ use crate::clock::duration_of;
 use crate::connect_error::{Explained, NodeError, is_busy, is_permanent};
 use crate::error::Holder;
 use crate::net::node::Node;
+use crate::protocol::permissions::Needs;
 use crate::protocol::restart_guard::quorum_counts_in;
 use crate::protocol::{Config, Instant, Micros, Refusal, Round, Verdict, quorum};
 use crate::status::NO_TTL_REMEDY;
+use crate::task::nodes_where;
 
 /// Why an attempt or renewal failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,6 +145,8 @@ pub struct Votes {
     /// Whether these are the votes of an attempt, and not of a renewal.
     is_attempt: bool,
     pub(crate) refusal: Option<Refusal>,
+    /// Whether a node got no command because the user lacks a permission there.
+    pub(crate) lacks_permission: bool,
     /// What a node that denied the lock has shown, if the request has reached its time limit.
     pub(crate) holder: Option<Box<Holder>>,
 }
@@ -151,7 +155,15 @@ impl Votes {
     /// Those of an adoption that was not started.
     pub(crate) fn before_adoption(node_names: Arc<[String]>, votes: Box<[Vote]>) -> Votes {
         let shortfall = Box::new(Shortfall::NoQuorum);
-        Votes { node_names, votes, shortfall, is_attempt: false, refusal: None, holder: None }
+        Votes {
+            node_names,
+            votes,
+            shortfall,
+            is_attempt: false,
+            refusal: None,
+            lacks_permission: false,
+            holder: None,
+        }
     }
 
     /// The name and vote of each node, in the order given to the builder.
@@ -295,21 +307,44 @@ pub(crate) struct VotesBuilder<'a> {
 
 impl VotesBuilder<'_> {
     /// Describes a denied attempt of a lease with `config`.
-    pub(crate) fn attempt(&self, config: &Config, round: &Round<Micros>) -> Arc<Votes> {
-        Arc::new(Votes { is_attempt: true, ..self.build(config, round) })
+    pub(crate) fn attempt(
+        &self,
+        config: &Config,
+        round: &Round<Micros>,
+        needs: Needs,
+    ) -> Arc<Votes> {
+        Arc::new(Votes { is_attempt: true, ..self.build(config, round, needs) })
     }
 
     /// Describes a failed renewal.
-    pub(crate) fn renewal(&self, config: &Config, round: &Round<Micros>) -> Arc<Votes> {
-        Arc::new(self.build(config, round))
+    pub(crate) fn renewal(
+        &self,
+        config: &Config,
+        round: &Round<Micros>,
+        needs: Needs,
+    ) -> Arc<Votes> {
+        Arc::new(self.build(config, round, needs))
     }
 
-    fn build(&self, config: &Config, round: &Round<Micros>) -> Votes {
-        let vote = |(node, at): (&Node, u8)| self.vote(config, round, node, at);
+    fn build(&self, config: &Config, round: &Round<Micros>, needs: Needs) -> Votes {
+        let left_out = |node: &Node| round.is_open() && node.lacks(needs);
+        let lacking = nodes_where(self.nodes, left_out).without(round.asked);
+        let lacks_permission = !lacking.is_empty();
+        let vote = |(node, at): (&Node, u8)| match node.missing_for(needs) {
+            Some(missing) if lacking.contains(at) => Vote::NotSent { why: missing.explained() },
+            Some(_) | None => match self.vote(config, round, node, at) {
+                Vote::Busy if lacks_permission && round.asked.is_empty() => {
+                    Vote::NotSent { why: "too few of the other nodes can be used".to_owned() }
+                }
+                vote => vote,
+            },
+        };
         let votes: Box<[Vote]> = self.nodes.iter().zip(0..).map(vote).collect();
         let excluded_by = |problem: fn(&Node, &Vote, Micros) -> bool| {
-            let has_problem = |(node, vote): &(&Node, &Vote)| problem(node, vote, self.now);
-            let count = self.nodes.iter().zip(&votes).filter(has_problem).count();
+            let has_problem = |((node, vote), at): &((&Node, &Vote), u8)| {
+                lacking.contains(*at) || problem(node, vote, self.now)
+            };
+            let count = self.nodes.iter().zip(&votes).zip(0..).filter(has_problem).count();
             excludes_majority(count, votes.len())
         };
         let refusal = if excluded_by(is_permanent_refusal) {
@@ -329,7 +364,15 @@ impl VotesBuilder<'_> {
         };
         let node_names = Arc::clone(self.node_names);
         let shortfall = Box::new(shortfall);
-        Votes { node_names, votes, shortfall, is_attempt: false, refusal, holder: None }
+        Votes {
+            node_names,
+            votes,
+            shortfall,
+            is_attempt: false,
+            refusal,
+            lacks_permission,
+            holder: None,
+        }
     }
 
     fn vote(&self, config: &Config, round: &Round<Micros>, node: &Node, at: u8) -> Vote {
@@ -403,7 +446,15 @@ mod tests {
         let names = ["a", "b", "c", "d", "e"].map(|name| format!("redis://redis-{name}:6379"));
         let node_names = names[..votes.len()].to_vec().into();
         let (votes, shortfall) = (votes.into(), Box::new(Shortfall::NoQuorum));
-        Votes { node_names, votes, shortfall, is_attempt: true, refusal: None, holder: None }
+        Votes {
+            node_names,
+            votes,
+            shortfall,
+            is_attempt: true,
+            refusal: None,
+            lacks_permission: false,
+            holder: None,
+        }
     }
 
     #[test]

@@ -250,7 +250,8 @@ impl Link {
     /// Performs the handshake of a client. After an error, replies may be left unread.
     ///
     /// # Errors
-    /// If a client would not use this server.
+    /// If a client would not use this server, for another reason than its
+    /// [missing permissions](ServerInfo::missing_permissions).
     pub fn greet(&mut self) -> Result<ServerInfo, NodeError> {
         // The connection is logged in already.
         let no_login = RedisConnectionInfo::default();

@@ -288,7 +288,10 @@ impl Connection {
                             {
                                 Err(NodeError::Mode("cluster".to_owned()))
                             }
-                            Ok(Some(server)) => Ok(ConnectionEvent::Up(Box::new(server))),
+                            Ok(Some(server)) => match handshake.refusal() {
+                                Some(refusal) => Err(refusal),
+                                None => Ok(ConnectionEvent::Up(Box::new(server))),
+                            },
                             Err(error) => Err(error),
                         }
                     }

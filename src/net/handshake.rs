@@ -1,5 +1,5 @@
-//! The commands sent on a new connection before it is used: login, server information, and what shows
-//! how leases can be extended and released.
+//! The commands sent on a new connection before it is used: login, server information, and the
+//! [probes](crate::net::probes) of the commands for leases.
 //!
 //! The kernel accepts connections even for a stopped server process, so a connection counts as up
 //! only after the last reply.
@@ -12,9 +12,11 @@ use std::collections::VecDeque;
 use redis::{RedisConnectionInfo, ToRedisArgs, Value};
 
 use crate::connect_error::NodeError;
-use crate::key::Key;
+use crate::net::capabilities::{Capabilities, MissingPermission, loss_without};
+use crate::net::probes::Probes;
 use crate::net::resp;
 use crate::prefix::Prefix;
+use crate::protocol::permissions::{Feature, Lack, Needs};
 use crate::protocol::process::ServerIdentity;
 
 /// What the handshake found out. Optional fields are `None` if the user lacks the permission to
@@ -43,107 +45,41 @@ pub struct ServerInfo {
     pub eviction_policy: String,
     /// Whether the server is part of a cluster.
     pub is_in_cluster: bool,
-    /// Whether it has `DELEX` but not `DELIFEQ`, like Redis since 8.4. There, `SET IFEQ` can overwrite another key or
-    /// crash the server, if the table of keys is shrinking. Redis 8.6 and 8.8 do so; Valkey does not.
-    pub has_risky_set_ifeq: bool,
     /// How leases are extended and released.
     pub capabilities: Capabilities,
 }
 
-/// A permission that the user lacks. Locks work without it, but not as well.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the user lacks {rules}: {lost}")]
-pub struct MissingPermission {
-    /// The rules for `ACL SETUSER` that grant it.
-    pub rules: &'static str,
-    /// What the user loses.
-    pub lost: &'static str,
-}
+/// The features of leases that an ordinary lock can do without.
+const OPTIONAL: [Feature; 4] =
+    [Feature::WakeUp, Feature::RenewWhenFull, Feature::AcquireSeveral, Feature::AdoptSeveral];
 
 impl ServerInfo {
     /// The permissions that the user lacks. `restart_guard` is whether the client has one.
     pub fn missing_permissions(&self, restart_guard: bool) -> Vec<MissingPermission> {
-        let mut missing = Vec::new();
+        let mut support = self.capabilities.support;
+        let mut missing = Vec::from_iter(MissingPermission::of_lease(support, Needs::ORDINARY));
+        if let Some(Lack::Forbidden(rules)) = missing.first().map(|it| it.lack) {
+            support = support.with_permitted(rules);
+        }
+        let without = |feature: Feature, lost: Option<&str>| MissingPermission {
+            lack: Lack::Forbidden(feature.portable_way().needs),
+            lost: lost.unwrap_or(loss_without(feature)).to_owned(),
+            refuses_locks: false,
+        };
         if self.uptime_s.is_none() {
             let lost = match &self.capabilities.extend_sha {
-                _ if !restart_guard => "signs that the server has lost locks go unnoticed",
                 Some(_) => {
                     "the restart guard counts the uptime from when the client first connected"
                 }
                 None => "the restart guard takes every new connection for a restart of the server",
             };
-            missing.push(MissingPermission { rules: "+info", lost });
+            missing.push(without(Feature::Uptime, restart_guard.then_some(lost)));
         }
         if self.connection_id.is_none() || !self.may_kill {
-            missing.push(MissingPermission {
-                rules: "+client|id +client|kill",
-                lost: "after a connection failure, a late command may set a released key again for one \
-                       TTL",
-            });
+            missing.push(without(Feature::Kill, None));
         }
-        if self.has_risky_set_ifeq && self.capabilities.set_ifeq {
-            missing.push(MissingPermission {
-                rules: "+@scripting +get +pexpire",
-                lost: "renewals use SET IFEQ, which in Redis 8.6 and 8.8 can destroy other keys, such as \
-                       locks, or crash the server",
-            });
-        } else if !self.capabilities.scripts && !self.capabilities.set_ifeq {
-            missing.push(MissingPermission {
-                rules: "+@scripting",
-                lost: "leases cannot be renewed, because the server has no SET IFEQ",
-            });
-        } else if !self.capabilities.scripts {
-            missing.push(MissingPermission {
-                rules: "+@scripting",
-                lost: "releases do not notify waiting clients (wake_up), and leases are lost while the \
-                       server's memory is full",
-            });
-        }
+        missing.extend(MissingPermission::of_features(support, OPTIONAL.into_iter()));
         missing
-    }
-}
-
-/// How a connection acquires, extends and releases leases: by commands that compare the value of a key,
-/// or else by scripts.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Capabilities {
-    /// The command that releases a key, if there is one.
-    pub delete: Option<Delete>,
-    /// Whether `SET IFEQ` extends the lease on a key.
-    pub set_ifeq: bool,
-    /// Whether the user may run scripts.
-    pub scripts: bool,
-    /// The SHA-1 of the extend script, for `EVALSHA`. Without it, each extend contains the script.
-    pub extend_sha: Option<String>,
-}
-
-/// A command that deletes a key if it has a certain value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Delete {
-    /// `DELIFEQ`, since Valkey 9.0.
-    DelIfEq,
-    /// `DELEX IFEQ`, since Redis 8.4.
-    DelEx,
-}
-
-impl Capabilities {
-    /// Those of a server without the newer commands.
-    #[cfg(any(test, feature = "__conformance"))]
-    pub fn for_scripts(extend_sha: Option<String>) -> Capabilities {
-        Capabilities { scripts: true, extend_sha, ..Capabilities::default() }
-    }
-
-    /// Otherwise an extend is a `SET IFEQ` for each key.
-    pub(crate) fn extends_by_script(&self, key: &Key) -> bool {
-        !self.set_ifeq || self.runs_script_for(key)
-    }
-
-    /// A script changes all keys of a lease or none, so it is preferred for several keys.
-    pub(crate) fn runs_script_for(&self, key: &Key) -> bool {
-        match key {
-            Key::One(_) => false,
-            Key::Several(_) => self.scripts,
-        }
     }
 }
 
@@ -157,19 +93,12 @@ enum Command {
     /// Older servers accept only one section at a time.
     Info(&'static str),
     ScriptLoad,
-    /// Of the extend script, which does nothing without keys.
-    Eval,
     /// Of a script that does not exist.
     EvalSha,
-    /// Of a key that never exists, like the next one.
-    DelIfEq,
-    DelEx,
-    SetIfEq,
-    /// A command that the extend script calls, on that key too.
-    OfScript(&'static str),
-    /// For servers that run no script without a key, like the next one.
-    EvalWithKey,
+    /// For servers that run no script without a key.
     EvalShaWithKey,
+    /// One of the [`Probes`].
+    Probe,
     /// Tells the role and the mode. Unlike `INFO` and `ROLE`, no ACL can forbid it.
     Hello,
     Role,
@@ -238,14 +167,10 @@ impl Command {
             Command::ClientKill => "CLIENT KILL",
             Command::Info(_) => "INFO",
             Command::ScriptLoad => "SCRIPT LOAD",
-            Command::Eval | Command::EvalWithKey => "EVAL",
             Command::EvalSha | Command::EvalShaWithKey => "EVALSHA",
-            Command::SetIfEq => "SET",
-            Command::OfScript(name) => name,
+            Command::Probe => "a probe",
             Command::Hello => "HELLO",
             Command::Role => "ROLE",
-            Command::DelIfEq => "DELIFEQ",
-            Command::DelEx => "DELEX",
             Command::RunMarker => "EVALSHA",
             Command::Ping => "PING",
         }
@@ -273,16 +198,11 @@ pub(crate) struct Handshake {
     /// The commands without a reply, in the order sent.
     unanswered: VecDeque<Command>,
     server: ServerInfo,
-    /// The extend script.
-    script: &'static str,
+    probes: Probes,
     /// A key that never exists.
     probe_key: String,
     /// The SHA-1 of the marker.
     marker: Option<String>,
-    /// Whether the user may not run a command that the extend script calls.
-    is_script_useless: bool,
-    /// Why leases cannot be released, unless there is another way.
-    refusal: Option<NodeError>,
 }
 
 impl Handshake {
@@ -298,11 +218,9 @@ impl Handshake {
         let mut handshake = Handshake {
             unanswered: VecDeque::new(),
             server: ServerInfo::default(),
-            script,
+            probes: Probes::start(prefix),
             probe_key: prefix.probe_key(),
             marker: marker.map(str::to_owned),
-            is_script_useless: false,
-            refusal: None,
         };
         if let Some(auth) = auth(login) {
             auth.write_packed_command(out);
@@ -317,10 +235,8 @@ impl Handshake {
             handshake.send(Command::Info(section), section, out);
         }
         handshake.send(Command::ScriptLoad, script, out);
-        handshake.send(Command::Eval, (script, 0), out);
         handshake.send(Command::EvalSha, (NO_SCRIPT, 0), out);
-        handshake.send(Command::DelIfEq, (prefix.probe_key(), ""), out);
-        handshake.send(Command::DelEx, (prefix.probe_key(), "IFEQ", ""), out);
+        handshake.send_probes(out);
         if let Some(marker) = marker {
             handshake.send(Command::RunMarker, (marker, 0), out);
         }
@@ -334,6 +250,13 @@ impl Handshake {
         self.unanswered.push_back(command);
     }
 
+    fn send_probes(&mut self, out: &mut Vec<u8>) {
+        for request in self.probes.take_unsent() {
+            request.write_packed_command(out);
+            self.unanswered.push_back(Command::Probe);
+        }
+    }
+
     /// Handles one reply, and writes to `out` what it calls for. Returns the server information after
     /// the last one.
     pub(crate) fn handle_reply(
@@ -344,42 +267,26 @@ impl Handshake {
         let Some(command) = self.unanswered.pop_front() else {
             return Err(NodeError::Protocol);
         };
-        let earlier_delete = self.server.capabilities.delete;
         if matches!(reply, Value::ServerError(_)) {
             self.handle_error(command, reply)?;
         } else {
             self.handle_result(command, reply)?;
         }
-        if (earlier_delete, self.server.capabilities.delete) == (None, Some(Delete::DelEx)) {
-            self.suspect_set_ifeq(out);
-        }
         self.follow_up(command, reply, out);
-        if !self.unanswered.is_empty() {
-            return Ok(None);
-        }
-        let Capabilities { delete, scripts, .. } = self.server.capabilities;
-        if self.server.has_risky_set_ifeq && scripts && !self.is_script_useless {
-            self.server.capabilities.set_ifeq = false;
-        }
-        match self.refusal.take() {
-            Some(refusal) if delete.is_none() && !scripts => Err(refusal),
-            _ => Ok(Some(std::mem::take(&mut self.server))),
-        }
+        let support = self.probes.support().filter(|_| self.unanswered.is_empty());
+        Ok(support.map(|support| {
+            self.server.capabilities.support = support;
+            std::mem::take(&mut self.server)
+        }))
     }
 
-    /// Finds out whether the extend script can take the place of a [risky](ServerInfo::has_risky_set_ifeq) `SET IFEQ`.
-    fn suspect_set_ifeq(&mut self, out: &mut Vec<u8>) {
-        self.server.has_risky_set_ifeq = true;
-        if self.server.capabilities.scripts {
-            let key = self.probe_key.clone();
-            self.send(Command::OfScript("GET"), &key, out);
-            self.send(Command::OfScript("PEXPIRE"), (key, 1), out);
-        }
+    /// Why a client must not use this connection, although the handshake is complete.
+    pub(crate) fn refusal(&self) -> Option<NodeError> {
+        self.probes.refusal()
     }
 
     /// Sends the command that settles what this reply leaves open.
     fn follow_up(&mut self, command: Command, reply: &Value, out: &mut Vec<u8>) {
-        let key = self.probe_key.clone();
         match (command, reply) {
             (Command::Info("replication"), _) if !resp::text(reply).contains("role:") => {
                 self.send(Command::Hello, 2, out);
@@ -387,14 +294,12 @@ impl Handshake {
             (Command::Hello, _) if !hello_as_info(reply).contains("role:") => {
                 self.send(Command::Role, NO_ARGUMENTS, out);
             }
-            (Command::Eval, _) if is_unsupported(reply) => {
-                self.send(Command::EvalWithKey, (self.script, 1, key, "", 1), out);
-            }
             (Command::EvalSha, _) if is_unsupported(reply) => {
-                self.send(Command::EvalShaWithKey, (NO_SCRIPT, 1, key), out);
+                self.send(Command::EvalShaWithKey, (NO_SCRIPT, 1, self.probe_key.clone()), out);
             }
-            (Command::DelIfEq | Command::DelEx, Value::Int(_)) => {
-                self.send(Command::SetIfEq, (key, "", "IFEQ", "", "PX", 1, "GET"), out);
+            (Command::Probe, _) => {
+                self.probes.handle_reply(reply);
+                self.send_probes(out);
             }
             _ => {}
         }
@@ -407,7 +312,7 @@ impl Handshake {
             | Command::Select
             | Command::EvalSha
             | Command::EvalShaWithKey
-            | Command::OfScript(_)
+            | Command::Probe
             | Command::Ping => {}
             Command::ClientId => {
                 let Value::Int(id) = reply else {
@@ -426,13 +331,6 @@ impl Handshake {
                 }
             }
             Command::ScriptLoad => capabilities.extend_sha = Some(resp::text(reply)),
-            Command::Eval | Command::EvalWithKey => capabilities.scripts = true,
-            Command::DelIfEq => capabilities.delete = Some(Delete::DelIfEq),
-            Command::DelEx => capabilities.delete = Some(Delete::DelEx),
-            // A server that answers `OK` has ignored the condition.
-            Command::SetIfEq => {
-                capabilities.set_ifeq = matches!(reply, Value::Nil | Value::BulkString(_))
-            }
             Command::RunMarker => {
                 if matches!(reply, Value::BulkString(_)) && run_id.is_none() {
                     *run_id = self.marker.take();
@@ -445,36 +343,23 @@ impl Handshake {
     /// Only the login is always needed. A connection without `CLIENT KILL`, for instance, is still
     /// usable.
     fn handle_error(&mut self, command: Command, reply: &Value) -> Result<(), NodeError> {
+        let is_unavailable = resp::is_unavailable(reply) && !resp::is_about_key(reply);
         let text = resp::text_without_arguments(reply);
-        let is_unsupported = is_unsupported(reply);
-        // `NOPERM` is the code both for commands and for keys.
-        let is_about_key = text.contains("access a key") || text.contains("of the keys");
-        let is_unavailable = resp::is_unavailable(reply) && !is_about_key;
         let refusal = NodeError::Refused { command: command.name(), reply: text };
-        let capabilities = &mut self.server.capabilities;
         match command {
             Command::Auth | Command::Select => return Err(refusal),
             Command::RunMarker => self.server.lacks_marker = resp::is_noscript(reply),
-            Command::Eval | Command::EvalSha | Command::DelIfEq | Command::DelEx
-                if is_unsupported => {}
-            Command::Eval | Command::EvalWithKey if is_unavailable => {
-                self.refusal.get_or_insert(refusal);
-            }
-            Command::DelIfEq | Command::DelEx if is_unavailable => self.refusal = Some(refusal),
-            // The user may run the command, but not now or not for this key.
-            Command::Eval | Command::EvalWithKey => capabilities.scripts = true,
-            Command::DelIfEq | Command::DelEx => {
-                capabilities.delete =
-                    Some(if command == Command::DelEx { Delete::DelEx } else { Delete::DelIfEq });
-                // A probe would fail in the same way, so the first renewal tries it.
-                capabilities.set_ifeq = true;
-            }
-            Command::SetIfEq => capabilities.set_ifeq = !is_unsupported,
-            Command::OfScript(_) => self.is_script_useless |= is_unavailable,
+            Command::EvalSha if is_unsupported(reply) => {}
             Command::EvalSha | Command::EvalShaWithKey if is_unavailable => {
-                capabilities.extend_sha = None
+                self.server.capabilities.extend_sha = None
             }
-            Command::EvalSha | Command::EvalShaWithKey | Command::Hello | Command::Role => {}
+            Command::EvalSha
+            | Command::EvalShaWithKey
+            | Command::Probe
+            | Command::Hello
+            | Command::Role => {}
+            // A server that cannot save refuses `PING` to alert its monitors, but it still answers reads.
+            Command::Ping if resp::cannot_save(reply) => {}
             _ if !is_unavailable => return Err(refusal),
             Command::ClientId
             | Command::ClientKill

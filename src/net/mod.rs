@@ -1,6 +1,11 @@
 //! Connections to Redis nodes: sockets, the RESP protocol, and the commands and scripts that are
 //! sent.
 
+#[cfg_attr(
+    not(feature = "__conformance"),
+    allow(unreachable_pub, reason = "`conformance` exports its types")
+)]
+pub(crate) mod capabilities;
 pub(crate) mod connection;
 pub(crate) mod discovery;
 #[cfg_attr(
@@ -10,6 +15,11 @@ pub(crate) mod discovery;
 pub(crate) mod handshake;
 pub(crate) mod listener;
 pub(crate) mod node;
+#[cfg_attr(
+    not(feature = "__conformance"),
+    allow(unreachable_pub, reason = "`conformance` exports its types")
+)]
+pub(crate) mod probes;
 pub(crate) mod replicas;
 pub(crate) mod resp;
 pub(crate) mod scripts;

@@ -5,17 +5,22 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use redis::Value;
+use tokio::sync::mpsc;
 
 use crate::clock::{Clock, span_of};
 use crate::connect_error::NodeError;
 use crate::key::Key;
 use crate::lookup::Query;
 use crate::metrics;
+use crate::net::capabilities::{Capabilities, MissingPermission};
 use crate::net::connection::{Connection, ConnectionEvent};
-use crate::net::handshake::{Capabilities, MissingPermission, ServerInfo};
+use crate::net::handshake::ServerInfo;
+use crate::net::probes::Probes;
 use crate::net::replicas::Replicas;
 use crate::net::resp;
 use crate::net::scripts;
+use crate::prefix::Prefix;
+use crate::protocol::permissions::{Availability, Feature, Needs, RedisCommand};
 use crate::protocol::process::{Change, Process};
 use crate::protocol::several_keys::combine;
 use crate::protocol::{Answer, Command, Count, Instant, Micros, Span};
@@ -56,6 +61,8 @@ pub(crate) enum Request {
     Wait,
     /// `INFO`, after the server has lost a key.
     Info,
+    /// See [`Node::probe_again`].
+    Probe,
 }
 
 /// How long the server has sent nothing although a reply is due.
@@ -97,6 +104,10 @@ pub(crate) struct Node {
     /// When to send releases again that the server refused.
     pub(crate) retry_releases_at: Option<Micros>,
     capabilities: Capabilities,
+    /// Whether this connection has replaced `SET IFEQ` by the script, because the server has refused it.
+    has_dropped_set_ifeq: bool,
+    /// The probes in progress, and who waits for their result.
+    probes: Option<(Box<Probes>, Vec<mpsc::UnboundedSender<()>>)>,
     /// As last reported.
     missing_permissions: Vec<MissingPermission>,
     /// To the last command of a lease, if some of its keys have no reply yet.
@@ -104,6 +115,8 @@ pub(crate) struct Node {
     /// Whether an extend may be refused although its key is gone: the server is new, or has refused one,
     /// and has accepted no write since.
     pub(crate) doubts_writes: bool,
+    /// Whether the whole extend script would avoid the refusal of the extend that is being answered.
+    pub(crate) would_accept_script: bool,
     /// What a read has found instead of the token of the next extend.
     pub(crate) read_answer: Option<Answer>,
     /// Oldest first.
@@ -148,9 +161,12 @@ impl Node {
             process: Process::new(max_ttl, fresh_until),
             retry_releases_at: None,
             capabilities: Capabilities::default(),
+            has_dropped_set_ifeq: false,
+            probes: None,
             missing_permissions: Vec::new(),
             worst_answer: None,
             doubts_writes: false,
+            would_accept_script: false,
             read_answer: None,
             unanswered: VecDeque::new(),
             lookups: VecDeque::new(),
@@ -306,7 +322,9 @@ impl Node {
     /// Reads the keys of the next extend, if the server may refuse that. A new primary without replicas
     /// refuses `SET IFEQ` before it looks at the key. The script reads first anyway.
     pub(crate) fn read_before_extend(&mut self, id: LeaseId, key: &Key) {
-        if self.doubts_writes && !self.capabilities.extends_by_script(key) {
+        if self.doubts_writes
+            && resp::command_for(&self.capabilities, Feature::Renew, key) == RedisCommand::SetIfEq
+        {
             for name in key.names() {
                 self.send(Request::ReadKey(id), |out| resp::read(out, "GET", name));
             }
@@ -331,7 +349,7 @@ impl Node {
     pub(crate) fn confirm_import(&mut self, id: LeaseId, name: &str) {
         let capabilities = self.capabilities.clone();
         self.send(Request::ConfirmImport(id), |out| {
-            resp::release(out, &capabilities, &Key::one(name), Token::default().text(), false);
+            resp::release(out, &capabilities, &Key::one(name), Token::default().text(), None);
         });
     }
 
@@ -358,10 +376,64 @@ impl Node {
         Some(worst)
     }
 
-    /// A server that is full or lacks the option refuses `SET IFEQ`, but not the script that does the same. From
-    /// now on, the connection uses that, if it can.
-    pub(crate) fn extend_by_script(&mut self) {
-        self.capabilities.set_ifeq &= !self.capabilities.scripts;
+    /// Handles the error reply to an extend. The server may have lost the script, or refuse `SET IFEQ`
+    /// because it is full or lacks the option. Later extends then avoid that, if they can.
+    pub(crate) fn extend_refused(&mut self, reply: &Value) {
+        if resp::is_noscript(reply) {
+            self.load_script();
+            self.would_accept_script = true;
+        } else if resp::refuses_set_ifeq(reply) {
+            let support = &mut self.capabilities.support;
+            if support.command(Feature::Renew) == RedisCommand::SetIfEq
+                && support.way(Feature::RenewWhenFull).is_some()
+            {
+                support.note(RedisCommand::SetIfEq, Availability::Absent);
+                self.has_dropped_set_ifeq = true;
+            }
+            self.would_accept_script |= self.has_dropped_set_ifeq;
+        }
+    }
+
+    /// Whether the node is connected, but cannot serve a lease with these needs.
+    pub(crate) fn lacks(&self, needs: Needs) -> bool {
+        self.connection.is_up() && !needs.are_met_by(self.capabilities.support)
+    }
+
+    /// What the node [lacks](Self::lacks).
+    pub(crate) fn missing_for(&self, needs: Needs) -> Option<MissingPermission> {
+        let missing = MissingPermission::of_lease(self.capabilities.support, needs);
+        missing.filter(|_| self.connection.is_up())
+    }
+
+    /// Finds out whether the user has got other permissions since the connection was opened. If so, `changed`
+    /// gets a message. It is dropped when the probes have ended.
+    pub(crate) fn probe_again(&mut self, prefix: &Prefix, changed: mpsc::UnboundedSender<()>) {
+        if self.connection.is_up() {
+            let start = || (Box::new(Probes::start(prefix)), Vec::new());
+            self.probes.get_or_insert_with(start).1.push(changed);
+            self.send_probes();
+        }
+    }
+
+    fn send_probes(&mut self) {
+        let requests = self.probes.as_mut().map(|(probes, _)| probes.take_unsent());
+        for request in requests.unwrap_or_default() {
+            self.send(Request::Probe, |out| request.write_packed_command(out));
+        }
+    }
+
+    /// Handles a reply to [`probe_again`](Self::probe_again).
+    pub(crate) fn probe_answered(&mut self, reply: &Value) {
+        let Some((probes, callers)) = &mut self.probes else { return };
+        probes.handle_reply(reply);
+        let Some(support) = probes.support() else { return self.send_probes() };
+        if std::mem::replace(&mut self.capabilities.support, support) != support {
+            for changed in callers {
+                // The caller may have stopped waiting.
+                let _ = changed.send(());
+            }
+        }
+        self.probes = None;
     }
 
     fn expect_reply(&mut self, offset: u64, request: Request) {
@@ -405,6 +477,7 @@ impl Node {
     pub(crate) fn connected(&mut self, server: &ServerInfo, now: Micros) -> Change {
         self.report_missing_permissions(server);
         self.capabilities = server.capabilities.clone();
+        self.has_dropped_set_ifeq = false;
         self.error = None;
         self.connected_at = now;
         if server.data_id.is_some() {
@@ -475,7 +548,8 @@ impl Node {
                 | Request::HolderToken
                 | Request::HolderTtl
                 | Request::Wait
-                | Request::Info => {}
+                | Request::Info
+                | Request::Probe => {}
             }
         }
         may_run |= self.replicas.disconnected();
@@ -485,7 +559,9 @@ impl Node {
         self.lookups.clear();
         self.loading_script = false;
         self.worst_answer = None;
+        self.would_accept_script = false;
         self.read_answer = None;
+        self.probes = None;
         self.retry_releases_at = None;
         self.connection.fail(&error, now);
         if !matches!(error, NodeError::Replica) {
@@ -521,8 +597,8 @@ impl Node {
         self.process.killed(answer)
     }
 
-    /// Loads the extend script again, for later renewals. Call it after a `NOSCRIPT` error.
-    pub(crate) fn load_script(&mut self) {
+    /// Loads the extend script again, for later renewals.
+    fn load_script(&mut self) {
         if !self.loading_script {
             self.loading_script = true;
             self.send(Request::LoadScript, |out| resp::load_script(out, scripts::EXTEND));

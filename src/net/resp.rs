@@ -11,9 +11,10 @@ use std::time::Duration;
 use redis::Value;
 
 use crate::key::Key;
-use crate::net::handshake::{Capabilities, Delete};
+use crate::net::capabilities::Capabilities;
 use crate::net::listener::CHANNEL_PREFIX;
 use crate::net::scripts;
+use crate::protocol::permissions::{Feature, RedisCommand};
 use crate::protocol::{Answer, Command, Count};
 
 /// Encodes a command without allocating, because every lease sends several.
@@ -65,6 +66,15 @@ fn write_script(
     }
 }
 
+/// The command that provides a feature for the keys of a lease.
+pub(crate) fn command_for(
+    capabilities: &Capabilities,
+    feature: Feature,
+    key: &Key,
+) -> RedisCommand {
+    capabilities.support.command(feature.on(matches!(key, Key::Several(_))))
+}
+
 /// Encodes `SET NX`, or the same for several keys. Returns the number of replies, like
 /// [`extend`] and [`release`].
 pub(crate) fn set(
@@ -78,7 +88,9 @@ pub(crate) fn set(
     let ttl = ttl.format(ttl_ms).as_bytes();
     match key {
         Key::One(name) => write_command(out, &[b"SET", name.as_bytes(), value, b"NX", b"PX", ttl]),
-        Key::Several(_) if capabilities.scripts => {
+        Key::Several(_)
+            if command_for(capabilities, Feature::Acquire, key) == RedisCommand::Eval =>
+        {
             write_script(out, b"EVAL", scripts::ACQUIRE, key, value, Some(ttl));
         }
         Key::Several(_) => {
@@ -92,8 +104,7 @@ pub(crate) fn set(
     1
 }
 
-/// Replaces `ticket` by `value`. Several keys need the script: with a command for each, a failed exchange
-/// could leave some of them to a lease that sends no release there.
+/// Replaces `ticket` by `value`.
 pub(crate) fn exchange(
     out: &mut Vec<u8>,
     capabilities: &Capabilities,
@@ -103,7 +114,9 @@ pub(crate) fn exchange(
 ) -> usize {
     let mut command = redis::Cmd::new();
     match key {
-        Key::One(name) if !capabilities.scripts => {
+        Key::One(name)
+            if command_for(capabilities, Feature::Adopt, key) == RedisCommand::SetIfEq =>
+        {
             command.arg("SET").arg(&**name).arg(value).arg("IFEQ").arg(ticket);
             command.arg("PX").arg(ttl_ms).arg("GET");
         }
@@ -117,8 +130,7 @@ pub(crate) fn exchange(
     1
 }
 
-/// `SET IFEQ` sets the TTL again if the key has the token. `GET` makes the server reply with the value
-/// that the key has had.
+/// Sets the TTL of the keys again, if they have the token.
 pub(crate) fn extend(
     out: &mut Vec<u8>,
     capabilities: &Capabilities,
@@ -126,75 +138,56 @@ pub(crate) fn extend(
     value: &[u8],
     ttl_ms: u64,
 ) -> usize {
-    if capabilities.extends_by_script(key) {
-        let (command, script): (&[u8], _) = match &capabilities.extend_sha {
-            Some(sha) => (b"EVALSHA", sha.as_str()),
-            None => (b"EVAL", scripts::EXTEND),
-        };
-        write_script(
-            out,
-            command,
-            script,
-            key,
-            value,
-            Some(itoa::Buffer::new().format(ttl_ms).as_bytes()),
-        );
-        return 1;
-    }
     let mut ttl = itoa::Buffer::new();
     let ttl = ttl.format(ttl_ms).as_bytes();
-    for name in key.names() {
-        let name = name.as_bytes();
+    match (command_for(capabilities, Feature::Renew, key), &capabilities.extend_sha) {
+        (RedisCommand::SetIfEq, _) => return set_if_equal(out, key, value, ttl),
+        (_, Some(sha)) => write_script(out, b"EVALSHA", sha, key, value, Some(ttl)),
+        (_, None) => write_script(out, b"EVAL", scripts::EXTEND, key, value, Some(ttl)),
+    }
+    1
+}
+
+/// Sets the TTL of each key that has the token. `GET` makes the server reply with the value that the key has
+/// had.
+fn set_if_equal(out: &mut Vec<u8>, key: &Key, value: &[u8], ttl: &[u8]) -> usize {
+    for name in key.names().map(str::as_bytes) {
         write_command(out, &[b"SET", name, value, b"IFEQ", value, b"PX", ttl, b"GET"]);
     }
     key.names().len()
 }
 
-/// `notify` publishes the release to waiting clients, which needs a script.
+/// `channel_prefix` publishes the release to the clients that wait on such channels, if a script may do that.
 pub(crate) fn release(
     out: &mut Vec<u8>,
     capabilities: &Capabilities,
     key: &Key,
     value: &[u8],
-    notify: bool,
+    channel_prefix: Option<&str>,
 ) -> usize {
-    let notify = notify && capabilities.scripts;
-    let delete = capabilities.delete.filter(|_| !notify && !capabilities.runs_script_for(key));
-    let Some(delete) = delete else {
-        let script = match key {
-            _ if notify => scripts::RELEASE_AND_PUBLISH,
-            Key::One(_) => scripts::RELEASE_ONE,
-            Key::Several(_) => scripts::RELEASE,
+    let channel_prefix =
+        channel_prefix.filter(|_| capabilities.support.way(Feature::WakeUp).is_some());
+    let names = key.names().map(str::as_bytes);
+    let (script, argument) =
+        match (channel_prefix, command_for(capabilities, Feature::Release, key), key) {
+            (Some(CHANNEL_PREFIX), ..) => (scripts::RELEASE_AND_PUBLISH, None),
+            (Some(prefix), ..) => (scripts::RELEASE_AND_PUBLISH_TO, Some(prefix.as_bytes())),
+            (None, RedisCommand::DelIfEq, _) => {
+                names.for_each(|name| write_command(out, &[b"DELIFEQ", name, value]));
+                return key.names().len();
+            }
+            (None, RedisCommand::DelEx, _) => {
+                names.for_each(|name| write_command(out, &[b"DELEX", name, b"IFEQ", value]));
+                return key.names().len();
+            }
+            (None, _, Key::One(_)) => (scripts::RELEASE_ONE, None),
+            (None, _, Key::Several(_)) => (scripts::RELEASE, None),
         };
-        write_script(out, b"EVAL", script, key, value, None);
-        return 1;
-    };
-    for name in key.names().map(str::as_bytes) {
-        match delete {
-            Delete::DelIfEq => write_command(out, &[b"DELIFEQ", name, value]),
-            Delete::DelEx => write_command(out, &[b"DELEX", name, b"IFEQ", value]),
-        }
-    }
-    key.names().len()
-}
-
-/// A [`release`] that notifies the clients that wait on channels with this prefix.
-pub(crate) fn release_and_notify(
-    out: &mut Vec<u8>,
-    capabilities: &Capabilities,
-    key: &Key,
-    value: &[u8],
-    channel_prefix: &str,
-) -> usize {
-    if channel_prefix == CHANNEL_PREFIX || !capabilities.scripts {
-        return release(out, capabilities, key, value, true);
-    }
-    let prefix = Some(channel_prefix.as_bytes());
-    write_script(out, b"EVAL", scripts::RELEASE_AND_PUBLISH_TO, key, value, prefix);
+    write_script(out, b"EVAL", script, key, value, argument);
     1
 }
 
-/// A [`release`] that lets the keys expire after `ttl_ms`. It needs the permissions of [`extend`].
+/// A [`release`] that lets the keys expire after `ttl_ms`.
 pub(crate) fn release_later(
     out: &mut Vec<u8>,
     capabilities: &Capabilities,
@@ -202,10 +195,10 @@ pub(crate) fn release_later(
     value: &[u8],
     ttl_ms: u64,
 ) -> usize {
-    if capabilities.set_ifeq && !capabilities.runs_script_for(key) {
-        return extend(out, capabilities, key, value, ttl_ms);
-    }
     let ttl = ttl_ms.to_string();
+    if command_for(capabilities, Feature::MinHold, key) == RedisCommand::SetIfEq {
+        return set_if_equal(out, key, value, ttl.as_bytes());
+    }
     write_script(out, b"EVAL", scripts::RELEASE_LATER, key, value, Some(ttl.as_bytes()));
     1
 }
@@ -372,6 +365,17 @@ pub(crate) fn refuses_set_ifeq(reply: &Value) -> bool {
     has_error_code(reply, "ERR") || has_error_code(reply, "OOM")
 }
 
+/// Whether the server refuses writes because it cannot save its data to disk.
+pub(crate) fn cannot_save(reply: &Value) -> bool {
+    has_error_code(reply, "MISCONF")
+}
+
+/// Whether the user may not access a key. `NOPERM` is the code both for that and for a forbidden command.
+pub(crate) fn is_about_key(reply: &Value) -> bool {
+    let text = text(reply);
+    text.contains("access a key") || text.contains("of the keys")
+}
+
 /// Whether the user may not run the command, or the server does not have it. Managed servers say the
 /// latter in their own words.
 pub(crate) fn is_unavailable(reply: &Value) -> bool {
@@ -488,6 +492,7 @@ fn count(line: &[u8]) -> Result<Option<usize>, Malformed> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::protocol::permissions::Availability;
 
     #[test]
     fn incomplete_replies_are_not_parsed() {
@@ -516,24 +521,28 @@ mod tests {
     #[test]
     fn commands_are_encoded_like_by_the_redis_crate() {
         let (one, two) = (Key::one("a key: \r\n"), Key::several(["b", "a"]).unwrap());
-        let script = |delete, scripts| Capabilities {
-            delete,
-            set_ifeq: delete.is_some(),
-            scripts,
-            extend_sha: scripts.then(|| "sha".to_owned()),
+        let with = |commands: &[RedisCommand]| {
+            let mut capabilities = Capabilities::for_scripts(Some("sha".to_owned()));
+            commands.iter().for_each(|it| capabilities.support.note(*it, Availability::Permitted));
+            capabilities
         };
-        let [old, redis, valkey, no_scripts] = [
-            script(None, true),
-            script(Some(Delete::DelEx), true),
-            script(Some(Delete::DelIfEq), true),
-            script(Some(Delete::DelIfEq), false),
-        ];
-        let check = |command, capabilities, key, notify, expected: &[&[&str]]| {
+        let old = with(&[]);
+        let [redis, valkey] = [RedisCommand::DelEx, RedisCommand::DelIfEq]
+            .map(|delete| with(&[delete, RedisCommand::SetIfEq, RedisCommand::Msetex]));
+        let mut no_scripts = valkey.clone();
+        no_scripts.support.note(RedisCommand::Eval, Availability::Forbidden);
+        let check = |command, capabilities, key, notify: bool, expected: &[&[&str]]| {
             let mut actual = Vec::new();
             let count = match command {
                 Command::Set => set(&mut actual, capabilities, key, &[b'A'; 16], 7),
                 Command::Extend => extend(&mut actual, capabilities, key, &[b'A'; 16], 7),
-                _ => release(&mut actual, capabilities, key, &[b'A'; 16], notify),
+                _ => release(
+                    &mut actual,
+                    capabilities,
+                    key,
+                    &[b'A'; 16],
+                    notify.then_some(CHANNEL_PREFIX),
+                ),
             };
             let encode =
                 |words: &&[&str]| redis::cmd(words[0]).arg(&words[1..]).get_packed_command();
@@ -554,7 +563,8 @@ mod tests {
             &[&["EVAL", scripts::RELEASE_ONE, "1", name, token]],
         );
         let extended: &[&str] = &["SET", name, token, "IFEQ", token, "PX", "7", "GET"];
-        check(Command::Extend, &redis, &one, false, &[extended]);
+        check(Command::Extend, &valkey, &one, false, &[extended]);
+        check(Command::Extend, &redis, &one, false, &[&["EVALSHA", "sha", "1", name, token, "7"]]);
         check(Command::Release, &redis, &one, false, &[&["DELEX", name, "IFEQ", token]]);
         check(Command::Release, &valkey, &one, false, &[&["DELIFEQ", name, token]]);
         let notified: &[&str] = &["EVAL", scripts::RELEASE_AND_PUBLISH, "1", name, token];

@@ -123,6 +123,23 @@ pub(crate) const RELEASE_AND_PUBLISH_TO: &str =
 /// [`RELEASE`] during a minimum hold. Unlike [`EXTEND`], it also changes the remaining keys if one is lost.
 pub(crate) const RELEASE_LATER: &str = release!("  redis.call('PEXPIRE', key, ARGV[2])\n", "");
 
+/// Tells which commands a script may call. Its arguments are two keys, and then each command with the words
+/// that follow its key. It returns an error text for each command, or an empty one.
+///
+/// Since version 7, a server can be asked about the first key, which leaves no trace. If that does not settle
+/// it, the script calls the command on the second key, which does not exist.
+pub(crate) const PROBE: &str = "\
+local errors = {}
+for at = 3, #ARGV do
+  local words = {}
+  for word in string.gmatch(ARGV[at], '%S+') do words[#words + 1] = word end
+  local asked, may = pcall(redis.acl_check_cmd, words[1], ARGV[1], unpack(words, 2))
+  local reply = not (asked and may) and redis.pcall(words[1], ARGV[2], unpack(words, 2))
+  errors[at - 2] = type(reply) == 'table' and reply.err or ''
+end
+return errors
+";
+
 /// The text of a [`marker`] before its name.
 pub(crate) const MARKER: &str = "return redis.REDIS_VERSION and '";
 
@@ -137,8 +154,39 @@ pub(crate) fn marker(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
     use crate::net::listener::CHANNEL_PREFIX;
+    use crate::protocol::permissions::Feature;
+
+    #[test]
+    fn the_table_of_commands_has_all_that_the_scripts_call() {
+        for (feature, scripts) in [
+            (Feature::AcquireSeveral, &[ACQUIRE][..]),
+            (Feature::Renew, &[EXTEND]),
+            (Feature::RenewSeveral, &[EXTEND]),
+            (Feature::RenewWhenFull, &[EXTEND]),
+            (Feature::Release, &[RELEASE_ONE]),
+            (Feature::ReleaseSeveral, &[RELEASE]),
+            (Feature::Adopt, &[EXCHANGE]),
+            (Feature::AdoptSeveral, &[EXCHANGE]),
+            (Feature::MinHold, &[RELEASE_LATER]),
+            (Feature::WakeUp, &[RELEASE_AND_PUBLISH, RELEASE_AND_PUBLISH_TO]),
+        ] {
+            let needs = feature.portable_way().needs.iter().map(|it| it.name().to_owned());
+            let listed: BTreeSet<_> =
+                needs.filter(|name| name != "EVAL" && !name.contains("SUBSCRIBE")).collect();
+            for script in scripts {
+                let calls = script.split("call('").skip(1).filter_map(|it| it.split('\'').next());
+                assert_eq!(
+                    calls.map(str::to_owned).collect::<BTreeSet<_>>(),
+                    listed,
+                    "{feature:?}"
+                );
+            }
+        }
+    }
 
     #[test]
     fn releases_are_published_on_the_channel_that_waiters_subscribe_to() {

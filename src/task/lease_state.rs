@@ -10,16 +10,18 @@ use tokio::sync::oneshot;
 use self::denied::Denied;
 use crate::error::Loss;
 use crate::key::Key;
+use crate::protocol::permissions::Needs;
 use crate::protocol::placement::Placement;
 use crate::protocol::several_keys::Repairs;
 use crate::protocol::{
     Commands, Config, Event, Fencing, Input, Instant, Lease, ManagedLease, Micros, NodeSet, Output,
-    Phase, Verdict,
+    Phase, Verdict, validity,
 };
 use crate::report::Reporter;
 use crate::task::lease_table::{
-    Counter, LeaseEnd, LeaseId, LeaseStatus, RenewalResult, StepContext,
+    Counter, LeaseEnd, LeaseId, LeaseStatus, RenewalResult, StepContext, StepOutput,
 };
+use crate::task::nodes_where;
 use crate::task::wait_queue::{RequestId, Waiter};
 use crate::token::{Random, Token};
 use crate::votes::Votes;
@@ -44,6 +46,10 @@ pub(crate) struct LeaseState {
     denied: Option<Box<Denied>>,
     /// Only used for several keys.
     repairs: Repairs,
+    /// Which features the lease needs at a node.
+    needs: Needs,
+    /// The nodes that have got the extend of the current renewal twice.
+    pub(crate) repeated_extends: NodeSet,
     /// Requests for a renewal that has not started.
     queued_extends: Vec<oneshot::Sender<RenewalResult>>,
     /// Requests for the current renewal.
@@ -62,6 +68,13 @@ impl LeaseState {
         if waiter.givers_value.is_some() {
             managed.lease.adopt_on_start();
         }
+        let needs = Needs {
+            several_keys: matches!(waiter.key, Key::Several(_)),
+            adopts: waiter.givers_value.is_some(),
+            renews: waiter.config.settings().renew_every.is_some()
+                || fencing.is_some_and(|fencing| fencing.needs_renewal(&waiter.config)),
+            min_hold: waiter.has_min_hold,
+        };
         LeaseState {
             id,
             managed,
@@ -76,6 +89,8 @@ impl LeaseState {
             waiter: Some(waiter),
             denied: None,
             repairs: Repairs::default(),
+            needs,
+            repeated_extends: NodeSet::EMPTY,
             queued_extends: Vec::new(),
             running_extends: Vec::new(),
         }
@@ -106,6 +121,25 @@ impl LeaseState {
     pub(crate) fn counter(&self) -> Option<Counter> {
         let (key, fencing) = (Arc::clone(self.counter.as_ref()?), self.managed.fencing?);
         Some(Counter { key, to_store: fencing.to_store(), is_recounting: fencing.is_recounting() })
+    }
+
+    /// The commands of a step, with their arguments.
+    pub(crate) fn output(&mut self, commands: Commands, end: Option<LeaseEnd>) -> StepOutput {
+        let lease = &self.managed.lease;
+        StepOutput {
+            id: self.id,
+            request: self.request,
+            route: self.placement.send(commands),
+            key: self.key.clone(),
+            token: lease.token(),
+            givers_value: self.givers_value.as_ref().filter(|_| lease.is_adopting()).cloned(),
+            ttl_ms: u64::try_from(validity::key_ttl_ms(self.config.ttl())).unwrap_or(0),
+            commands,
+            counter: self.counter(),
+            keep_until: self.keep_until,
+            is_repetition: false,
+            end,
+        }
     }
 
     /// When the next step is due.
@@ -160,18 +194,21 @@ impl LeaseState {
         let (before, now) = (self.progress(), context.moment.now);
         if input == Input::Renew {
             self.running_extends.append(&mut self.queued_extends);
+            self.repeated_extends = NodeSet::EMPTY;
         }
         if let Input::Reset { .. } = input {
             self.placement.connection_failed();
         }
         self.repairs.correct(&mut input);
-        let LeaseState { id, managed, config, repairs, key, .. } = self;
+        let LeaseState { id, managed, config, repairs, key, needs, .. } = self;
         // The only call of the state machine, so that recordings are complete.
         let call = |lease: &mut Lease<Micros, Token>, input| {
             let transfers = lease.phase() == Phase::Idle && lease.is_adopting()
                 || lease.phase() == Phase::Held && lease.is_handing_over();
-            let output = lease.handle(config, context.moment, input);
-            reporter.recorder.step(*id, context.moment, (input, transfers), &output, lease);
+            let lacking = |needs| nodes_where(context.votes.nodes, |node| node.lacks(needs));
+            let moment = needs.restrict(context.moment, config, lease, &input, lacking);
+            let output = lease.handle(config, moment, input);
+            reporter.recorder.step(*id, moment, (input, transfers), &output, lease);
             if matches!(key, Key::Several(_)) {
                 repairs.sent(output.commands, lease.phase());
             }
@@ -216,7 +253,7 @@ impl LeaseState {
             }
             Event::Denied(round) => self.begin_denial(round, now),
             Event::RenewalFailed(round) => {
-                let votes = context.votes.renewal(config, &round);
+                let votes = context.votes.renewal(config, &round, self.needs.of_renewal());
                 self.renewal_failed(votes, reporter);
             }
             Event::Lost { cause, round } => {
@@ -224,7 +261,11 @@ impl LeaseState {
                 let is_cut_short = round.verdict(config.quorum()) == Verdict::Pending;
                 let keeps_earlier_votes = is_cut_short && self.published_votes().is_some();
                 if round.is_open() && !keeps_earlier_votes {
-                    self.publish_votes(Some(context.votes.renewal(config, &round)));
+                    self.publish_votes(Some(context.votes.renewal(
+                        config,
+                        &round,
+                        self.needs.of_renewal(),
+                    )));
                 }
                 self.lose(cause.into(), reporter);
             }

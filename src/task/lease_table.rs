@@ -148,6 +148,8 @@ pub(crate) struct StepOutput {
     pub(crate) counter: Option<Counter>,
     /// The end of the minimum hold.
     pub(crate) keep_until: Option<Micros>,
+    /// Whether the node has just refused the same extend, so that it must contain the whole script.
+    pub(crate) is_repetition: bool,
     /// Set if the wait queue of the key may have to advance.
     pub(crate) end: Option<LeaseEnd>,
 }
@@ -348,23 +350,8 @@ impl LeaseTable {
     ) -> Option<StepOutput> {
         let lease = self.leases.get_mut(&id)?;
         let (commands, end) = lease.step(input, context, &mut self.random, &self.reporter);
-        let output = (commands != Commands::default() || end.is_some()).then(|| StepOutput {
-            id,
-            request: lease.request,
-            route: lease.placement.send(commands),
-            key: lease.key.clone(),
-            token: lease.managed.lease.token(),
-            givers_value: lease
-                .givers_value
-                .as_ref()
-                .filter(|_| lease.managed.lease.is_adopting())
-                .cloned(),
-            ttl_ms: u64::try_from(validity::key_ttl_ms(lease.config.ttl())).unwrap_or(0),
-            commands,
-            counter: lease.counter(),
-            keep_until: lease.keep_until,
-            end,
-        });
+        let has_output = commands != Commands::default() || end.is_some();
+        let output = has_output.then(|| lease.output(commands, end));
         if lease.is_removable(context.unkillable) {
             if let Some(at) = lease.stored_deadline {
                 self.deadlines.remove(&(at, id));
@@ -374,6 +361,23 @@ impl LeaseTable {
             update_deadline(&mut self.deadlines, lease);
         }
         output
+    }
+
+    /// The extend to send again after `node` has refused it, if the renewal still waits for that node. Each
+    /// node gets it once more at most.
+    pub(crate) fn repeat_extend(
+        &mut self,
+        id: LeaseId,
+        node: u8,
+        now: Micros,
+    ) -> Option<StepOutput> {
+        let lease = self.leases.get_mut(&id)?;
+        if !lease.managed.lease.awaits_extend(node, now) || lease.repeated_extends.contains(node) {
+            return None;
+        }
+        lease.repeated_extends.insert(node);
+        let commands = Commands { extend: NodeSet::only(node), ..Commands::default() };
+        Some(StepOutput { is_repetition: true, ..lease.output(commands, None) })
     }
 
     /// Tells a waiter that it does not get the lock.

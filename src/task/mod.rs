@@ -25,10 +25,12 @@ use crate::clock::Clock;
 use crate::key::Key;
 use crate::label::Label;
 use crate::lookup::Query;
+use crate::net::capabilities::Capabilities;
 use crate::net::connection::ConnectionEvent;
 use crate::net::listener::Listener;
 use crate::net::node::{Node, Request};
 use crate::net::resp;
+use crate::prefix::Prefix;
 use crate::protocol::{Command, Input, Instant, Micros, Moment, NodeSet, Span, validity};
 use crate::report::Reporter;
 use crate::task::cluster::Cluster;
@@ -52,6 +54,8 @@ pub(crate) enum Message {
     KeepUntil { key: Key, request: RequestId, until: Option<Micros> },
     /// Ask a node who has locked a key.
     LookUp(Box<Query>),
+    /// See [`Node::probe_again`].
+    ProbeAgain { prefix: Prefix, changed: mpsc::UnboundedSender<()> },
     /// End every lease, then the task. The reply contains the nodes that have not acknowledged all
     /// releases.
     Shutdown { reply: oneshot::Sender<NodeSet> },
@@ -206,6 +210,11 @@ impl Task {
                     }
                 }
                 Some(Message::LookUp(query)) => self.look_up(*query),
+                Some(Message::ProbeAgain { prefix, changed }) => {
+                    self.nodes
+                        .iter_mut()
+                        .for_each(|node| node.probe_again(&prefix, changed.clone()));
+                }
                 Some(Message::Shutdown { reply }) => self.begin_shutdown().replies.push(reply),
                 None => {
                     self.messages = None;
@@ -377,6 +386,7 @@ impl Task {
             commands,
             counter,
             keep_until,
+            is_repetition,
             end,
         } = output;
         let value = token.value(self.label.as_ref());
@@ -414,6 +424,8 @@ impl Task {
             node.read_before_extend(id, &key);
             ask(node);
             node.send_lease_command(id, Command::Extend, stores, |out, capabilities| {
+                let whole_script = Capabilities { extend_sha: None, ..*capabilities };
+                let capabilities = if is_repetition { &whole_script } else { capabilities };
                 resp::extend(out, capabilities, &key, &value, ttl_ms)
             });
         }
@@ -425,10 +437,9 @@ impl Task {
                     // The lease has ended, so exclusion does not depend on when its keys go.
                     let left_ms = validity::key_ttl_ms(until.since(self.now)).unsigned_abs();
                     resp::release_later(out, capabilities, &key, &value, left_ms)
-                } else if let Some(Listener { channel_prefix, .. }) = &self.listener {
-                    resp::release_and_notify(out, capabilities, &key, &value, channel_prefix)
                 } else {
-                    resp::release(out, capabilities, &key, &value, false)
+                    let channel_prefix = self.listener.as_ref().map(|it| &*it.channel_prefix);
+                    resp::release(out, capabilities, &key, &value, channel_prefix)
                 }
             });
         }
@@ -445,7 +456,7 @@ impl Task {
     }
 }
 
-fn nodes_where(nodes: &[Node], condition: impl Fn(&Node) -> bool) -> NodeSet {
+pub(crate) fn nodes_where(nodes: &[Node], condition: impl Fn(&Node) -> bool) -> NodeSet {
     let mut set = NodeSet::EMPTY;
     for (node, at) in nodes.iter().zip(0..) {
         if condition(node) {

@@ -186,6 +186,10 @@ impl Task {
                 self.info_reply(at, reply);
                 true
             }
+            Some(Request::Probe) => {
+                answering.probe_answered(reply);
+                true
+            }
             Some(Request::Counter(id, command)) => self.counter_reply(at, id, command, reply),
             Some(request @ (Request::Lease(id, command) | Request::LeaseKey(id, command))) => {
                 self.lease_reply(at, request, id, command, reply)
@@ -271,7 +275,13 @@ impl Task {
         let Some(answer) = answer else { return };
         let node = &mut self.nodes[at];
         let answer = answer.after_read(node.read_answer.take());
-        if !node.replicas.confirmations.hold_back(id, command, answer) {
+        if std::mem::take(&mut node.would_accept_script)
+            && answer == Answer::Refused
+            && let Some(output) = self.leases.repeat_extend(id, self.node_number(at), self.now)
+        {
+            return self.send(output);
+        }
+        if !self.nodes[at].replicas.confirmations.hold_back(id, command, answer) {
             self.lease_answered(at, id, command, answer);
         }
     }
@@ -347,12 +357,8 @@ impl Task {
             answering.record_refusal(resp::text(reply), self.now);
         } else if answer == Answer::Refused {
             answering.refused(command, reply);
-            if resp::is_noscript(reply) {
-                answering.load_script();
-            }
-            // A release during a minimum hold uses `SET IFEQ`, too.
-            if command != Command::Set && resp::refuses_set_ifeq(reply) {
-                answering.extend_by_script();
+            if command == Command::Extend {
+                answering.extend_refused(reply);
             }
             if command == Command::Release && answering.retry_releases_at.is_none() {
                 let retry_at = self.now.plus(span_of(RELEASE_RETRY_DELAY));

@@ -26,6 +26,7 @@ pub(crate) struct Waiter {
     pub(crate) counter: Option<Arc<str>>,
     /// The giver's token, if the request adopts the lock.
     pub(crate) givers_value: Option<Arc<str>>,
+    pub(crate) has_min_hold: bool,
     pub(crate) retry: Retry,
     pub(crate) requested_at: Micros,
     /// How long the caller waits at most.

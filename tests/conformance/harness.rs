@@ -5,6 +5,7 @@ mod faults;
 use std::collections::BTreeMap;
 
 use leasehold::conformance::{LeaseCommands, ServerInfo, is_noscript, load_extend_script};
+use leasehold_protocol::permissions::{Feature, RedisCommand};
 use leasehold_protocol::{Answer, Command, Extend};
 use leasehold_tests::{Clock, Program, Server, done};
 use leasehold_world::WorldTime;
@@ -143,7 +144,8 @@ impl<I: WorldTime> Run<'_, I> {
     /// Whether leases are extended and released by commands, and not by scripts.
     fn uses_commands(&self) -> bool {
         let (_, server_info) = self.clients[0].connections.iter().flatten().last().expect("one");
-        self.sequence.keys == 1 && server_info.capabilities.set_ifeq
+        let renewal = server_info.capabilities.support.command(Feature::Renew);
+        self.sequence.keys == 1 && renewal == RedisCommand::SetIfEq
     }
 
     fn execute(&mut self, op: Op) -> Outcome {

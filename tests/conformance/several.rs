@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 
 use leasehold::conformance::{Capabilities, LeaseCommands};
+use leasehold_protocol::permissions::{Availability, RedisCommand};
 use leasehold_protocol::{
     Answer, Command, Config, Drift, Extend, Instant, Micros, Settings, Transport,
 };
@@ -163,13 +164,13 @@ fn run(server: &Server, scripts: bool, extend: Extend, ops: &[Op]) -> Result<(),
     done(server.clock().set(origin_us));
     let (mut connection, server_info) = Connection::open_with_handshake(server, extend);
     let mut capabilities = server_info.capabilities;
-    // Older servers have no other commands, and none does what the script for `TouchOrSet` does.
-    let scripts = scripts || capabilities.delete.is_none() || extend == Extend::TouchOrSet;
+    // Only Valkey can do without scripts, and no command does what the script for `TouchOrSet` does.
+    let scripts = scripts || !capabilities.support.is_valkey() || extend == Extend::TouchOrSet;
     if scripts {
         capabilities = Capabilities::for_scripts(capabilities.extend_sha);
     } else {
-        // As for a user who may not run scripts.
-        capabilities = Capabilities { scripts: false, set_ifeq: true, ..capabilities };
+        capabilities.support.note(RedisCommand::Eval, Availability::Forbidden);
+        capabilities.support.note(RedisCommand::Msetex, Availability::Permitted);
     }
     let no_bound = cmd("CONFIG").arg("SET").arg("maxmemory").arg(0).to_owned();
     connection.ask(&[no_bound, cmd("FLUSHALL").to_owned()]);

@@ -1,9 +1,9 @@
 //! What a server can do is tried, and what it does not promise is not assumed.
 
-use leasehold::Client;
 use leasehold::testing::Nodes;
 use leasehold::testing::server::{Options, State, User, Version};
-use tokio::time::sleep;
+use leasehold::{AcquireError, Client, Loss};
+use tokio::time::{Instant, sleep};
 
 use crate::{get, ms};
 
@@ -20,33 +20,133 @@ const UNSUPPORTED: Option<&str> = Some("-ERR not like this\r\n");
 
 #[tokio::test(start_paused = true)]
 async fn set_ifeq_is_tried_on_an_internal_key_or_else_by_the_first_renewal() {
-    for (prefix, is_probed) in [("app:", true), ("forbidden:", false)] {
+    for (prefix, script) in [("app:", "evalsha"), ("forbidden:", "eval")] {
         let nodes = node(Version::VALKEY_9_1, "~app:*");
         answer(&nodes, &["SET", "app:handshake"], UNSUPPORTED);
         let client =
             Client::builder().nodes(&nodes).internal_prefix(prefix).connect().await.unwrap();
         let guard = client.acquire("app:k").await.unwrap();
         answer(&nodes, &["SET", "app:k", &get(&nodes, 0, "app:k").unwrap(), "IFEQ"], UNSUPPORTED);
-        assert_eq!(guard.extend().await.is_ok(), is_probed);
-        guard.extend().await.unwrap();
+        // A renewal that was refused is repeated with the whole script.
+        for script in [script, "evalsha"] {
+            let before = nodes.calls(script);
+            guard.extend().await.unwrap();
+            assert_eq!(nodes.calls(script), before + 1, "{prefix}");
+        }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn redis_gets_set_ifeq_only_from_a_user_who_cannot_renew_by_script() {
-    for version in [Version::REDIS_8_6, Version::VALKEY_9_1] {
-        for keys in ["~*", "~k"] {
-            for lack in ["", "-evalsha", "-@scripting", "-get", "-pexpire"] {
-                let nodes = node(version, format!("{keys} {lack}").trim());
-                let client = Client::connect(&nodes).await.unwrap();
-                let guard = client.acquire("k").await.unwrap();
-                let before = nodes.calls("set");
-                guard.extend().await.unwrap();
-                let has_script = version == Version::REDIS_8_6 && ["", "-evalsha"].contains(&lack);
-                assert_eq!(nodes.calls("set") == before, has_script, "{version:?} {keys} {lack}");
+async fn a_lock_leaves_out_the_nodes_where_it_could_not_be_renewed() {
+    for lacking in 1..=2 {
+        let options = |node: u64| {
+            let lack = if node < lacking { "-eval" } else { "" };
+            let user = User::new("default", &format!("on nopass ~* +@all {lack}")).unwrap();
+            Options {
+                version: Version::REDIS_8_6,
+                users: vec![user],
+                seed: node,
+                ..Options::default()
             }
+        };
+        let nodes = Nodes::with_options((0..3).map(options));
+        let client = Client::connect(&nodes).await.unwrap();
+        let ticket = client.lock("given").no_renewal().acquire().await.unwrap().hand_over().await;
+        let given = get(&nodes, 2, "given");
+        let results = [client.acquire("k").await, client.adopt(&ticket.unwrap()).await];
+        sleep(ms(100)).await;
+        if lacking == 1 {
+            sleep(ms(60_000)).await;
+            assert!(results.iter().all(|guard| guard.as_ref().unwrap().is_held()));
+            assert_eq!((nodes.holding("k"), nodes.holding("given")), (2, 2));
+        } else {
+            for error in results.map(Result::unwrap_err) {
+                assert!(
+                    matches!(error, AcquireError::Unavailable { attempts: 1, .. }),
+                    "{error:?}"
+                );
+                assert!(
+                    error.to_string().contains("2 of 3 not sent: the user lacks +eval"),
+                    "{error}"
+                );
+            }
+            assert_eq!((nodes.holding("k"), get(&nodes, 2, "given")), (0, given));
         }
     }
+}
+
+/// The address of a node may lead to another product after a failover.
+#[tokio::test(start_paused = true)]
+async fn a_lock_that_moves_from_valkey_to_redis_sends_no_set_ifeq_there() {
+    let nodes = node(Version::VALKEY_9_1, "~* -@scripting");
+    let client = Client::connect(&nodes).await.unwrap();
+    let guard = client.lock("k").min_hold(ms(60_000)).acquire().await.unwrap();
+    let users = vec![User::new("default", "on nopass ~* +@all -@scripting").unwrap()];
+    let redis = Options { version: Version::REDIS_8_6, users, seed: 1, ..Options::default() };
+    nodes.fail_over(0, redis, true);
+    // The client connects again, and its probes include a plain `SET`.
+    guard.extend().await.unwrap_err();
+    sleep(ms(1_000)).await;
+    let before = nodes.calls("set");
+    assert_eq!(guard.lost().await, Loss::Expired);
+    sleep(ms(5_000)).await;
+    assert_eq!(nodes.calls("set"), before);
+}
+
+/// The script that replaces a refused renewal must not run after the release.
+#[tokio::test(start_paused = true)]
+async fn a_renewal_is_repeated_only_while_the_lock_is_held() {
+    for is_released in [false, true] {
+        let nodes = node(Version::REDIS_8_6, "~*");
+        let client = Client::connect(&nodes).await.unwrap();
+        let guard = client.acquire("k").await.unwrap();
+        nodes.command(0, &["SCRIPT", "FLUSH"]);
+        nodes.set_delay(|_| ms(10));
+        let (lease, before) = (guard.lease().clone(), nodes.calls("eval"));
+        let work = async {
+            sleep(ms(if is_released { 1 } else { 100 })).await;
+            guard.release().await.unwrap();
+        };
+        assert_eq!(tokio::join!(lease.extend(), work).0.is_ok(), !is_released);
+        sleep(ms(100)).await;
+        assert_eq!(nodes.calls("eval") - before, u64::from(!is_released));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_renewal_is_repeated_only_once() {
+    let nodes = node(Version::REDIS_7_0, "~*");
+    let client = Client::connect(&nodes).await.unwrap();
+    let guard = client.acquire("k").await.unwrap();
+    nodes.set_delay(|_| ms(1));
+    for command in ["EVAL", "EVALSHA"] {
+        answer(&nodes, &[command], Some("-NOSCRIPT No matching script\r\n"));
+    }
+    let started = Instant::now();
+    let error = guard.extend().await.unwrap_err().to_string();
+    assert!(error.contains("NOSCRIPT") && started.elapsed() < ms(10), "{error}");
+}
+
+/// Each round trip takes 20 ms, and the first opens the socket.
+#[tokio::test(start_paused = true)]
+async fn the_probes_of_a_user_with_all_commands_take_one_round_trip_or_two_on_valkey() {
+    let round_trips = async |version, keys| {
+        let nodes = node(version, keys);
+        nodes.set_delay(|_| ms(10));
+        let started = Instant::now();
+        let client = Client::connect(&nodes).await.unwrap();
+        let connected = started.elapsed();
+        let guard = client.acquire("k").await.unwrap();
+        guard.extend().await.unwrap();
+        guard.release().await.unwrap();
+        [connected, started.elapsed() - connected].map(|time| time.as_millis() / 20)
+    };
+    for keys in ["~*", "~k"] {
+        assert_eq!(round_trips(Version::REDIS_7_0, keys).await, [2, 3]);
+        assert_eq!(round_trips(Version::REDIS_8_6, keys).await, [2, 3]);
+    }
+    assert_eq!(round_trips(Version::VALKEY_9_1, "~*").await, [3, 3]);
+    assert_eq!(round_trips(Version::VALKEY_9_1, "~k").await, [2, 3]);
 }
 
 /// Like ElastiCache Serverless.

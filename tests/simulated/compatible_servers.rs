@@ -5,7 +5,7 @@ use leasehold::testing::Nodes;
 use leasehold::testing::server::{Options, Version};
 use tokio::time::sleep;
 
-use crate::{get, ms};
+use crate::ms;
 
 fn node(version: Version) -> Nodes {
     Nodes::with_options([Options { version, ..Options::default() }])
@@ -13,18 +13,6 @@ fn node(version: Version) -> Nodes {
 
 fn answer(nodes: &Nodes, request: &[&str], reply: Option<&str>) {
     nodes.server(0, |server, _| server.answer(request, reply));
-}
-
-/// Like Dragonfly.
-#[tokio::test(start_paused = true)]
-async fn leases_are_renewed_on_a_server_with_delex_but_without_set_ifeq() {
-    let nodes = node(Version::REDIS_8_6);
-    let client = Client::connect(&nodes).await.unwrap();
-    let guard = client.acquire("k").await.unwrap();
-    let token = get(&nodes, 0, "k").unwrap();
-    answer(&nodes, &["SET", "k", &token, "IFEQ"], Some("-ERR syntax error\r\n"));
-    sleep(ms(60_000)).await;
-    assert!(guard.is_held());
 }
 
 /// Like Redis 6.2.

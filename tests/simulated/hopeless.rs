@@ -58,7 +58,7 @@ async fn an_acquisition_fails_without_permission_for_it() {
     let nodes = two_nodes_with(|| Options { users: vec![user()], ..Options::default() });
     let client = Client::connect(&nodes).await.unwrap();
     let error = failure(&client).await;
-    assert!(error.contains("NOPERM") && error.contains("ACL SETUSER"), "{error}");
+    assert!(error.contains("lacks +set") && error.contains("ACL SETUSER"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -19,7 +19,7 @@ fn all_kinds() -> [Nodes; 5] {
     let kinds = [
         (Version::REDIS_7_0, "+@all"),
         (Version::REDIS_8_6, "+@all"),
-        (Version::REDIS_8_6, "+@all -@scripting"),
+        (Version::REDIS_8_6, "+@all -del"),
         (Version::VALKEY_9_1, "+@all"),
         (Version::VALKEY_9_1, "+@all -@scripting"),
     ];

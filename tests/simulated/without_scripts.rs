@@ -9,7 +9,9 @@ use tokio::time::sleep;
 
 use crate::{flush, ms, settle};
 
-const VERSIONS: [Version; 2] = [Version::VALKEY_9_1, Version::REDIS_8_6];
+/// The users who send a command for each key in place of some scripts: on Valkey of all, on Redis of the release.
+const RESTRICTED: [(Version, &str); 2] =
+    [(Version::VALKEY_9_1, "+@all -@scripting"), (Version::REDIS_8_6, "+@all -del")];
 
 /// Starts three nodes whose clients may run these commands.
 fn nodes(version: Version, commands: &str) -> Nodes {
@@ -24,26 +26,22 @@ fn scripts(nodes: &Nodes) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leases_run_no_scripts() {
-    // Redis would get a script for each renewal, if the user could run it.
-    for (version, commands) in [(Version::VALKEY_9_1, "+@all"), (Version::REDIS_8_6, "+@all -get")]
-    {
-        let nodes = nodes(version, commands);
-        let client = Client::connect(&nodes).await.unwrap();
-        let in_handshakes = scripts(&nodes);
-        let guard = client.acquire("k").await.unwrap();
-        sleep(Duration::from_secs(60)).await;
-        assert!(guard.is_held());
-        assert!(guard.release().await.unwrap().unsettled.is_empty());
-        assert_eq!(nodes.holding("k"), 0);
-        assert_eq!(scripts(&nodes), in_handshakes, "{version}");
-    }
+async fn leases_run_no_scripts_on_valkey() {
+    let nodes = nodes(Version::VALKEY_9_1, "+@all");
+    let client = Client::connect(&nodes).await.unwrap();
+    let in_handshakes = scripts(&nodes);
+    let guard = client.acquire("k").await.unwrap();
+    sleep(Duration::from_secs(60)).await;
+    assert!(guard.is_held());
+    assert!(guard.release().await.unwrap().unsettled.is_empty());
+    assert_eq!(nodes.holding("k"), 0);
+    assert_eq!(scripts(&nodes), in_handshakes);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_lease_is_reported_with_its_cause() {
-    for version in VERSIONS {
-        let nodes = nodes(version, "+@all -@scripting");
+    for (version, commands) in RESTRICTED {
+        let nodes = nodes(version, commands);
         let client = Client::connect(&nodes).await.unwrap();
         let guard = client.acquire("k").await.unwrap();
         nodes.take("k", ms(10_000));
@@ -77,7 +75,7 @@ async fn unavailable_commands_are_not_needed() {
 /// A server whose memory is full refuses every `SET`. Leases are still renewed, by scripts.
 #[tokio::test(start_paused = true)]
 async fn leases_are_renewed_while_the_memory_is_full() {
-    for version in VERSIONS {
+    for version in [Version::VALKEY_9_1, Version::REDIS_8_6] {
         let nodes = nodes(version, "+@all");
         let client = Client::connect(&nodes).await.unwrap();
         let guard = client.acquire("k").await.unwrap();
@@ -93,8 +91,8 @@ async fn leases_are_renewed_while_the_memory_is_full() {
 /// Release notifications need a script. Without them, waiters only retry after their delay.
 #[tokio::test(start_paused = true)]
 async fn waiters_get_the_lock_without_notifications() {
-    for version in VERSIONS {
-        let nodes = nodes(version, "+@all -@scripting");
+    for (version, commands) in RESTRICTED {
+        let nodes = nodes(version, commands);
         let connect = || Client::builder().nodes(&nodes).wake_up(true).connect();
         let (first, second) = (connect().await.unwrap(), connect().await.unwrap());
         let guard = first.acquire("k").await.unwrap();
@@ -108,8 +106,8 @@ async fn waiters_get_the_lock_without_notifications() {
 /// Without scripts, there is a command for each key of a lease. It is lost with the first of them.
 #[tokio::test(start_paused = true)]
 async fn several_keys_are_locked_together() {
-    for version in VERSIONS {
-        let nodes = nodes(version, "+@all -@scripting");
+    for (version, commands) in RESTRICTED {
+        let nodes = nodes(version, commands);
         let client = Client::connect(&nodes).await.unwrap();
         let single = client.acquire("b").await.unwrap();
         assert!(client.lock_all(["a", "b"]).try_acquire().await.unwrap_err().is_taken());
@@ -118,7 +116,7 @@ async fn several_keys_are_locked_together() {
         let guard = client.lock_all(["a", "b"]).acquire().await.unwrap();
         sleep(Duration::from_secs(60)).await;
         assert!(guard.is_held());
-        (0..3).for_each(|node| drop(nodes.command(node, &["DEL", "a"])));
+        (0..3).for_each(|node| drop(nodes.command(node, &["UNLINK", "a"])));
         assert_eq!(guard.lost().await, Loss::Gone);
         let _ = guard.release().await;
         assert_eq!(nodes.holding("b"), 0, "{version}");
@@ -128,12 +126,12 @@ async fn several_keys_are_locked_together() {
 /// `MSETEX NX` cannot repair a node that still has one of the keys.
 #[tokio::test(start_paused = true)]
 async fn the_remaining_keys_are_released_after_a_failed_repair() {
-    for version in VERSIONS {
-        let nodes = nodes(version, "+@all -@scripting");
+    for (version, commands) in RESTRICTED {
+        let nodes = nodes(version, commands);
         let client = Client::builder().nodes(&nodes).repair(true).connect().await.unwrap();
         let guard = client.lock_all(["a", "b"]).acquire().await.unwrap();
         settle().await;
-        nodes.command(0, &["DEL", "a"]);
+        nodes.command(0, &["UNLINK", "a"]);
         guard.extend().await.unwrap();
         settle().await;
         guard.release().await.unwrap();

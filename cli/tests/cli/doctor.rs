@@ -376,21 +376,22 @@ fn grant(server: &Server, rules: &str, options: &[&str]) -> (i32, Vec<String>, V
 
 #[test]
 #[ignore = "needs other programs"]
-fn newer_servers_need_no_permission_for_scripts() {
-    for (program, delete, price) in [
-        (Program::Redis8_6, "delex", "can destroy other keys"),
-        (Program::Valkey9_1, "delifeq", "leases are lost while the server's memory is full"),
-    ] {
-        if !is_installed(program) {
-            continue;
-        }
-        let server = Server::start_program(program);
+fn only_valkey_needs_no_permission_for_scripts() {
+    if is_installed(Program::Valkey9_1) {
+        let server = Server::start_program(Program::Valkey9_1);
         let (code, errors, warned) = grant(&server, "~* +@all -@scripting", &[]);
         assert_eq!((code, errors.len(), warned.len()), (0, 0, 1), "{errors:?} {warned:?}");
-        assert!(warned[0].contains(price), "{warned:?}");
-        let (code, errors, _) = grant(&server, &format!("~* +@all -@scripting -{delete}"), &[]);
-        let expected = format!("refuses {}: NOPERM", delete.to_uppercase());
-        assert!(code == 5 && errors[0].contains(&expected), "{errors:?}");
+        assert!(
+            warned[0].contains("leases are lost while the server's memory is full"),
+            "{warned:?}"
+        );
+        let (code, errors, _) = grant(&server, "~* +@all -@scripting -delifeq", &[]);
+        assert!(code == 5 && errors[0].contains("the user lacks +delifeq: "), "{errors:?}");
+    }
+    if is_installed(Program::Redis8_6) {
+        let server = Server::start_program(Program::Redis8_6);
+        let (code, errors, _) = grant(&server, "~* +@all -@scripting", &[]);
+        assert!(code == 5 && errors[0].contains("+eval: leases cannot be renewed"), "{errors:?}");
     }
 }
 
@@ -410,11 +411,13 @@ fn missing_permissions_are_found() {
     assert!(warned[0].contains("the restart guard counts the uptime from"), "{warned:?}");
     let (code, errors, _) = grant("~* +@all -eval", &[]);
     assert_eq!((code, errors.len()), (5, 1));
-    assert!(errors[0].contains("refuses EVAL: NOPERM"), "{errors:?}");
+    assert!(errors[0].contains("the user lacks +eval: "), "{errors:?}");
     let (code, errors, _) = grant("~* +@all -set -pexpire", &[]);
     assert_eq!(code, 5);
-    assert!(errors.iter().any(|text| text.contains("refuses SET")), "{errors:?}");
-    assert!(errors.iter().any(|text| text.contains("refuses PEXPIRE")), "{errors:?}");
+    assert!(errors.len() == 1 && errors[0].contains("lacks +set +pexpire: "), "{errors:?}");
+    // A selector permits `DEL` for other keys than that of the lock.
+    let (code, errors, _) = grant("~* +@all -del (+del ~other)", &["--key", "lock:1"]);
+    assert!(code == 5 && errors[0].contains("refuses DEL"), "{errors:?}");
     // The user may only access some keys. --key tells whether the lock's key is one of them.
     let (code, errors, warned) = grant("~lock:* +@all", &[]);
     assert_eq!((code, errors.len()), (0, 0), "{warned:?}");

@@ -175,7 +175,7 @@ fn missing_permissions_can_be_granted() {
     let url = format!("{}?user=app&pass=secret", server.url());
     for (missing, level, problem, documented) in [
         ("-info", "warning", "the user lacks +info", "`ACL SETUSER app +info`"),
-        ("-@scripting", "error", "refuses EVAL", "`ACL SETUSER app +eval`"),
+        ("-@scripting", "error", "the user lacks +eval", "`ACL SETUSER app +eval`"),
     ] {
         let rules = ["reset", "on", ">secret", "~*", "&*", "+@all", missing];
         server.query::<()>(&[&["ACL", "SETUSER", "app"][..], &rules].concat());

@@ -82,7 +82,7 @@ fn the_least_permissions_are_enough() {
     doctor(&url, "--internal-prefix=", 2, "prefix is empty");
     // A lock that could not be released is not taken.
     run(&server, "ACL SETUSER app -del");
-    doctor(&url, "--prefix shop:", 5, "refuses DEL");
+    doctor(&url, "--prefix shop:", 5, "the user lacks +del: locks cannot be released");
     assert_eq!(keys(&server), 0);
 }
 

@@ -262,7 +262,8 @@ fn a_failed_connection_is_no_pass_and_the_keys_are_removed() {
 #[ignore = "slow"]
 fn keys_that_cannot_be_removed_are_reported() {
     let server = Server::start();
-    run(&server, "ACL SETUSER default -@write +set +pexpire");
+    // A user who may delete no key at all would be refused beforehand.
+    run(&server, "ACL SETUSER default -@write +set +pexpire (+del ~other)");
     let ended = validate(&[&server.url()]);
     assert_says(&ended, 1, "may be left on server 1");
     assert!(!ended.stdout.contains("were removed"), "{ended:?}");
@@ -332,7 +333,7 @@ fn the_least_permissions_are_enough() {
     for program in programs() {
         let server = Server::start_program(program);
         let commands = match program {
-            Program::Redis8_6 => "+set +delex",
+            Program::Redis8_6 => "+set +delex +get +pexpire +eval",
             Program::Valkey9_1 => "+set +delifeq",
             Program::Redis | Program::Redis6_2 | Program::Redis8_0 | Program::Valkey => {
                 "+set +get +del +pexpire +eval"

@@ -38,8 +38,8 @@ impl LeaseState {
         let (round, is_adoption) = (denial.round(), waiter.givers_value.is_some());
         // Like a renewal, an adoption needs its own value: one other value does not show a holder.
         let votes = match is_adoption {
-            true => context.votes.renewal(&self.config, round),
-            false => context.votes.attempt(&self.config, round),
+            true => context.votes.renewal(&self.config, round, self.needs),
+            false => context.votes.attempt(&self.config, round, self.needs),
         };
         let (retry, jitter) = (waiter.retry, random.next());
         let delay = waiter.attempts.denied(&retry, denial.at(), round, votes.refusal, jitter);

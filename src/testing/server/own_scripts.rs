@@ -56,7 +56,9 @@ fn marker_name(text: &[u8]) -> Option<&[u8]> {
 
 impl ScriptEngine for OwnScripts {
     fn compile(&mut self, text: &[u8]) -> Result<(), Text> {
-        let is_known = action(text).is_some() || marker_name(text).is_some();
+        let is_known = action(text).is_some()
+            || marker_name(text).is_some()
+            || text == scripts::PROBE.as_bytes();
         if is_known { Ok(()) } else { Err(UNKNOWN_SCRIPT) }
     }
 
@@ -70,6 +72,12 @@ impl ScriptEngine for OwnScripts {
         if let Some(name) = marker_name(script.text) {
             let has_version = redis.version().has(Since::REDIS_7);
             return if has_version { Reply::bulk(name) } else { Reply::Nil };
+        }
+        if let [key, unused_key, calls @ ..] = arguments
+            && script.text == scripts::PROBE.as_bytes()
+        {
+            let errors = calls.iter().map(|call| probe(redis, call, [key, unused_key]));
+            return Reply::Array(errors.collect());
         }
         let Some(action) = action(script.text) else { return Reply::Error(UNKNOWN_SCRIPT) };
         let argument = |index: usize| arguments.get(index).copied().unwrap_or_default();
@@ -88,6 +96,21 @@ impl ScriptEngine for OwnScripts {
         };
         result.map_or_else(|ended| ended.0, Reply::Integer)
     }
+}
+
+/// The error of one command in [`scripts::PROBE`], or an empty text.
+fn probe(redis: &mut ScriptContext<'_>, call: &[u8], keys: [&[u8]; 2]) -> Reply {
+    let [asked, called] = keys.map(|key| {
+        let mut words: Vec<&[u8]> = call.split(|byte| *byte == b' ').collect();
+        words.insert(1, key);
+        words
+    });
+    if !redis.is_permitted(&asked)
+        && let Reply::Error(error) = redis.call(&called)
+    {
+        return Reply::bulk(&*error);
+    }
+    Reply::bulk("")
 }
 
 struct Run<'a, 'c> {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::*;
 use crate::key::Key;
 use crate::net::handshake::{Handshake, ServerInfo};
+use crate::net::listener::CHANNEL_PREFIX;
 use crate::net::resp;
 use crate::token::Token;
 
@@ -190,9 +191,9 @@ fn the_library_can_use_it() {
         assert!(["$-1", ":0"].contains(&&*send(&set(&other))));
         assert_eq!(send(&extend(&other)), ":0");
         assert_eq!(send(&extend(&own)), ":1");
-        assert_eq!(send(&|out| resp::release(out, known, key, &other, false)), ":0");
-        assert_eq!(send(&|out| resp::release(out, known, key, &own, true)), ":1");
-        assert_eq!(send(&|out| resp::release(out, known, key, &own, false)), ":-1");
+        assert_eq!(send(&|out| resp::release(out, known, key, &other, None)), ":0");
+        assert_eq!(send(&|out| resp::release(out, known, key, &own, Some(CHANNEL_PREFIX))), ":1");
+        assert_eq!(send(&|out| resp::release(out, known, key, &own, None)), ":-1");
         assert_eq!(test.output(listener), "*3 $7 message $20 leasehold:released:a $0");
     }
     test.server.set_state(State::OutOfMemory);

@@ -1,8 +1,10 @@
 //! Checks the answers of all servers, and reports what makes them unsuitable for locks.
 
+use std::fmt;
 use std::time::Duration;
 
 use leasehold::conformance::{MissingPermission, explain_reply};
+use leasehold_protocol::permissions::{Feature, Lack};
 use leasehold_protocol::restart_guard::{certain_uptime_s, quorum_counts_in};
 use leasehold_protocol::{Drift, Span, quorum};
 use serde::Serialize;
@@ -118,6 +120,7 @@ fn check_server(node: &Node, nodes: &[Node], settings: &Settings) -> Vec<Finding
         persistence(node, settings.restart_guard.is_some(), nodes.len()),
         fsync(node, settings.restart_guard.is_some()),
         version(node),
+        conditional_set(node),
         clock(node, settings),
         round_trips(node, nodes, settings.node_timeout),
     ];
@@ -241,7 +244,7 @@ fn replicas(node: &Node, settings: &Settings) -> Option<Finding> {
 fn wait(node: &Node) -> Option<Finding> {
     let error = node.wait_error.as_ref()?;
     let advice = if error.contains("NOPERM") {
-        permit(node, "+wait")
+        permit(node, Feature::Replicas.portable_way().needs)
     } else if error.contains("refused") {
         "disable failover, or use 3 or 5 independent servers".to_owned()
     } else {
@@ -256,7 +259,7 @@ fn fencing(node: &Node) -> Option<Finding> {
     let advice = if is_about_key(error) {
         "to use them, permit this key or give all clients another --internal-prefix".to_owned()
     } else if error.contains("NOPERM") {
-        format!("to use them: {}", permit(node, "+xadd"))
+        format!("to use them: {}", permit(node, Feature::Fencing.portable_way().needs))
     } else if error.contains("WRONGTYPE") {
         "other data has this key; give all clients another --internal-prefix".to_owned()
     } else {
@@ -324,6 +327,16 @@ fn version(node: &Node) -> Option<Finding> {
     is_old.then(|| finding(Level::Warning, "version", text, "use Redis 6.2 or newer, or Valkey"))
 }
 
+/// Leasehold sends no such command to Redis, but it cannot know what other clients send.
+fn conditional_set(node: &Node) -> Option<Finding> {
+    let is_redis = node.info.version.as_deref()?.starts_with("redis ");
+    let text = "a SET with IFEQ or IFNE from any client can destroy a lock in the same database, or \
+                crash the server (Redis 8.4 and later)";
+    let advice = "keep locks on a server whose clients send neither; Leasehold did up to 0.1.6";
+    (is_redis && node.info.version_number()? >= (8, 4))
+        .then(|| finding(Level::Note, "conditional-set", text, advice))
+}
+
 fn clock(node: &Node, settings: &Settings) -> Option<Finding> {
     let clock = node.clock.as_ref()?;
     if clock.step_us != 0.0 {
@@ -386,7 +399,7 @@ fn round_trips(node: &Node, nodes: &[Node], node_timeout: Duration) -> Option<Fi
     Some(finding(level, "latency", text, advice))
 }
 
-pub(super) fn permit(node: &Node, rules: &str) -> String {
+pub(super) fn permit(node: &Node, rules: impl fmt::Display) -> String {
     format!("`ACL SETUSER {} {rules}`", node.user)
 }
 
@@ -395,7 +408,15 @@ fn missing_permissions(node: &Node, settings: &Settings) -> Vec<Finding> {
     let guard = settings.restart_guard.is_some();
     let missing = node.hello.iter().flat_map(|hello| hello.missing_permissions(guard));
     let finding = |it: MissingPermission| {
-        finding(Level::Warning, "permissions", it.to_string(), permit(node, it.rules))
+        let level = if it.refuses_locks { Level::Error } else { Level::Warning };
+        match it.lack {
+            Lack::Forbidden(rules) => {
+                finding(level, "permissions", it.to_string(), permit(node, rules))
+            }
+            Lack::Absent(_) => {
+                finding(level, "refused", it.to_string(), "use a server that has this command")
+            }
+        }
     };
     missing.map(finding).collect()
 }
@@ -424,7 +445,7 @@ fn refusals(node: &Node, settings: &Settings) -> Vec<Finding> {
             let advice = "check a key that clients lock: --key NAME";
             return finding(Level::Warning, "permissions", text, advice);
         }
-        let grant = permit(node, &format!("+{}", command.to_lowercase().replace(' ', "|")));
+        let grant = permit(node, format!("+{}", command.to_lowercase().replace(' ', "|")));
         let (level, advice) = match by_hand {
             Some(by_hand) => (Level::Note, format!("{grant}, or {by_hand}")),
             None => (Level::Error, grant),
@@ -538,6 +559,20 @@ mod tests {
         {
             let nodes = nodes(3, |_, node| node.info.version = Some(version.to_owned()));
             assert_eq!(!found(&nodes, &settings(true)).is_empty(), is_old, "{version}");
+        }
+    }
+
+    #[test]
+    fn the_conditional_set_is_a_risk_from_redis_8_4_on() {
+        for (version, is_risky) in [
+            ("redis 8.2.3", false),
+            ("redis 8.4.0", true),
+            ("redis 9.0.0", true),
+            ("valkey 9.1.2", false),
+        ] {
+            let nodes = nodes(3, |_, node| node.info.version = Some(version.to_owned()));
+            let expected = is_risky.then_some((Level::Note, "conditional-set", vec![1, 2, 3]));
+            assert_eq!(found(&nodes, &settings(true)), Vec::from_iter(expected), "{version}");
         }
     }
 

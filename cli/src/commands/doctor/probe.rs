@@ -4,9 +4,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use leasehold::conformance::{
-    Capabilities, Delete, LeaseCommands, Link, Locator, ServerInfo as Hello, Target,
+    Capabilities, LeaseCommands, Link, Locator, ServerInfo as Hello, Target, commands_of_scripts,
 };
 use leasehold::{Endpoint, NodeError};
+use leasehold_protocol::permissions::{CommandSet, Needs, RedisCommand, Support};
 use leasehold_protocol::{Answer, Command};
 use leasehold_world::counted;
 use redis::{FromRedisValue, InfoDict, Value};
@@ -132,7 +133,7 @@ fn query_server(
     let refused_before = prober.refused.len();
     match server.open().map_err(describe)?.greet() {
         Ok(hello) => {
-            prober.check_key(&hello.capabilities)?;
+            prober.check_key(hello.capabilities.support)?;
             node.hello = Some(hello);
         }
         Err(NodeError::Refused { command, reply }) => prober.refused.push((command, reply)),
@@ -140,8 +141,13 @@ fn query_server(
         Err(NodeError::Replica | NodeError::Mode(_)) if node.info.mode.is_some() => {}
         Err(error) => return Err(describe(error)),
     }
-    prober.check_set()?;
-    let may_lock = prober.refused[refused_before..].iter().all(|(_, reply)| is_redirection(reply));
+    let support = node.hello.as_ref().map(|hello| hello.capabilities.support).unwrap_or_default();
+    // If the user may run no `SET` at all, the missing permissions of the handshake say so.
+    if support.can_run(RedisCommand::Set) {
+        prober.check_set()?;
+    }
+    let may_lock = Needs::ORDINARY.are_met_by(support)
+        && prober.refused[refused_before..].iter().all(|(_, reply)| is_redirection(reply));
     if let (Some(hello), Some(Role::Primary { replicas })) = (&node.hello, &node.info.role)
         && may_lock
         && *replicas > options.replicas
@@ -160,19 +166,10 @@ fn query_server(
 /// The TTL of the key that replicas confirm.
 const WAIT_TTL_MS: u64 = 10_000;
 
-/// Returns the commands that scripts need and the user may not run. Redis before 7.0 cannot tell
-/// that, so there it returns none.
-const PERMISSION_SCRIPT: &str = "\
-if not redis.acl_check_cmd then return '' end
-local refused = ''
-local function check(name, ...)
-  if not redis.acl_check_cmd(name, ...) then refused = refused .. ' ' .. name end
-end
-check('SET', KEYS[1], '', 'NX', 'PX', '1')
-check('GET', KEYS[1])
-check('DEL', KEYS[1])
-check('PEXPIRE', KEYS[1], '1')
-return refused";
+/// Whether the user may run the command in the arguments. Redis before 7.0 cannot tell that, so there it
+/// returns 1.
+const PERMISSION_SCRIPT: &str =
+    "return (not redis.acl_check_cmd or redis.acl_check_cmd(unpack(ARGV))) and 1 or 0";
 
 pub(super) struct Prober<'a> {
     server: &'a Target,
@@ -245,32 +242,38 @@ impl<'a> Prober<'a> {
         Ok(settings)
     }
 
-    /// Checks whether the user may release and extend a lock on the key.
-    fn check_key(&mut self, capabilities: &Capabilities) -> Result<(), String> {
+    /// Checks whether the user may release and extend a lock on the key. The handshake has shown which commands
+    /// it may run at all.
+    fn check_key(&mut self, support: Support) -> Result<(), String> {
         let key = self.options.key;
         // No lock has this value.
         let value = "leasehold-doctor";
-        match capabilities.delete {
-            Some(Delete::DelIfEq) => {
-                self.query_if_permitted::<Value>("DELIFEQ", &["DELIFEQ", key, value])?;
-            }
-            Some(Delete::DelEx) => {
-                self.query_if_permitted::<Value>("DELEX", &["DELEX", key, "IFEQ", value])?;
-            }
-            None => {
-                let eval = ["EVAL", PERMISSION_SCRIPT, "1", key];
-                let refused: String = self.try_query(&eval)?.unwrap_or_else(|refusal| {
-                    // Clients do not run this script, so its other errors say nothing about locks.
-                    if refusal.starts_with("NOPERM") {
-                        self.refused.push(("EVAL", refusal));
-                    }
-                    String::new()
-                });
-                for command in ["SET", "GET", "DEL", "PEXPIRE"] {
-                    if refused.split(' ').any(|name| name == command) {
-                        self.refused.push((command, "NOPERM the user may not run it".to_owned()));
-                    }
+        let ways = Needs::ORDINARY.to_start().filter_map(|feature| support.way(feature));
+        let (scripts, commands): (Vec<_>, Vec<_>) =
+            ways.partition(|way| way.sends == RedisCommand::Eval);
+        let refused_before = self.refused.len();
+        if commands.iter().any(|way| way.sends == RedisCommand::DelIfEq) {
+            self.query_if_permitted::<Value>("DELIFEQ", &["DELIFEQ", key, value])?;
+        } else if commands.iter().any(|way| way.sends == RedisCommand::DelEx) {
+            self.query_if_permitted::<Value>("DELEX", &["DELEX", key, "IFEQ", value])?;
+        }
+        if self.refused.len() > refused_before {
+            return Ok(());
+        }
+        let called = scripts.iter().fold(CommandSet::default(), |all, way| all.or(way.needs));
+        for (command, arguments) in commands_of_scripts().filter(|(it, _)| called.contains(*it)) {
+            let eval = ["EVAL", PERMISSION_SCRIPT, "1", key, command.name(), key];
+            match self.try_query::<bool>(&[&eval, arguments].concat())? {
+                Ok(false) => {
+                    self.refused
+                        .push((command.name(), "NOPERM the user may not run it".to_owned()));
                 }
+                Err(refusal) if refusal.starts_with("NOPERM") => {
+                    self.refused.push(("EVAL", refusal));
+                    break;
+                }
+                // Clients do not run this script, so its other errors say nothing about locks.
+                Ok(true) | Err(_) => {}
             }
         }
         Ok(())

@@ -71,7 +71,7 @@ impl Trial {
                 let advice = format!(
                     "permit the keys of the trial: {}; or, if the user may access all keys with \
                      some beginning, pass that as --prefix",
-                    permit(nodes.first()?, &format!("~{pattern}:*"))
+                    permit(nodes.first()?, format!("~{pattern}:*"))
                 );
                 Some(finding(level, "lock", text, advice))
             }

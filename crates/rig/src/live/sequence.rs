@@ -5,6 +5,8 @@ use std::sync::atomic::AtomicBool;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use leasehold::conformance::MissingPermission;
+use leasehold_protocol::permissions::{Feature, Needs, RedisCommand};
 use leasehold_protocol::{Answer, Command, Extend};
 use redis::Value;
 
@@ -106,18 +108,23 @@ impl Sequence {
         stored: &mut [Option<Stored>],
     ) -> Result<(), Problem> {
         let Call { lease, command, plain, ttl, answer, .. } = *call;
+        let needs = Needs { several_keys: keys.len() > 1, ..Needs::ORDINARY };
+        if let Some(missing) = MissingPermission::of_lease(session.capabilities.support, needs) {
+            return Err(Problem::Skipped(missing.to_string()));
+        }
         let exchange = match plain {
             Some(plain) => session.run_plain(lease, (command, plain), keys, ttl)?,
             None => session.run(lease, command, keys, ttl)?,
         };
-        let is_optional = plain.is_some() || keys.len() > 1 || self.extend != Extend::Touch;
+        let is_optional = plain.is_some() || self.extend != Extend::Touch;
         if is_optional && is_forbidden(&exchange.reply) {
             return Err(Problem::Skipped(describe(&exchange.reply)));
         }
         // DELIFEQ and DELEX reply the same for a missing key as for that of another lease.
         let is_ambiguous = plain.is_none()
             && command == Command::Release
-            && session.capabilities.delete.is_some()
+            && session.capabilities.support.command(Feature::Release.on(keys.len() > 1))
+                != RedisCommand::Eval
             && (answer, exchange.answer) == (Answer::Missing, Some(Answer::Foreign));
         if !is_ambiguous {
             exchange.require(answer)?;

@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use leasehold::conformance::{Capabilities, LeaseCommands, Target, load_extend_script};
+use leasehold::conformance::{
+    Capabilities, LeaseCommands, MissingPermission, Target, load_extend_script,
+};
+use leasehold_protocol::permissions::{Availability, Feature, Needs, RedisCommand};
 use leasehold_protocol::{Answer, Command, Extend};
 use leasehold_world::narrate::{said, verb};
 use redis::{Value, cmd};
@@ -78,6 +81,9 @@ impl Session {
     pub(super) fn open(name: &str, server: Target, prefix: String) -> Result<Session, Problem> {
         let mut link = Link::open(&server)?;
         let capabilities = link.greet()?.capabilities;
+        if let Some(missing) = MissingPermission::of_lease(capabilities.support, Needs::ORDINARY) {
+            return Err(Problem::Failed(missing.explained()));
+        }
         let info = redis::from_redis_value(link.ask(cmd("INFO").arg("server"))?).ok();
         let unused = format!("{prefix}unused");
         let mut session = Session {
@@ -178,13 +184,18 @@ impl Session {
         if self.capabilities.extend_sha.is_none() {
             return Err(Problem::skipped("the user may not run SCRIPT LOAD and EVALSHA"));
         }
+        let mut support = self.capabilities.support;
+        if support.way(Feature::RenewWhenFull).is_none() {
+            return Err(Problem::skipped("the user may not run the script that renews"));
+        }
         let mut bytes = Vec::new();
         load_extend_script(&mut bytes, extend);
         self.links[0].queue(&bytes);
         let reply = self.links[0].reply()?;
         let sha = redis::from_redis_value_ref(&reply)
             .map_err(|_| Problem::Failed(format!("SCRIPT LOAD: {}", describe(&reply))))?;
-        Ok(Capabilities { set_ifeq: false, extend_sha: Some(sha), ..self.capabilities.clone() })
+        support.note(RedisCommand::SetIfEq, Availability::Absent);
+        Ok(Capabilities { support, extend_sha: Some(sha) })
     }
 
     pub(super) fn has_failed(&self) -> bool {
