@@ -2,7 +2,7 @@
 
 use leasehold::blocking::Client;
 use leasehold::{AcquireError, Builder};
-use leasehold_tests::{LONG_TTL, Server, TIMEOUT, programs};
+use leasehold_tests::{LONG_TTL, Program, Server, TIMEOUT, programs};
 
 fn connect(server: &Server, label: Option<&str>) -> Client {
     let builder = leasehold::Client::builder().node(server.url()).connect_timeout(TIMEOUT);
@@ -42,11 +42,7 @@ fn a_ticket_is_adopted_once_on_every_server() {
         let server = Server::start_program(program);
         hand_over(&server, &["k"]);
         hand_over(&server, &["a", "b"]);
-        let knows = |command: &str| {
-            let info: Vec<redis::Value> = server.query(&["COMMAND", "INFO", command]);
-            info != [redis::Value::Nil]
-        };
-        if knows("DELIFEQ") || knows("DELEX") {
+        if program == Program::Valkey9_1 {
             server.query::<()>(&["ACL", "SETUSER", "default", "-@scripting"]);
             hand_over(&server, &["k"]);
         }

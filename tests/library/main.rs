@@ -18,6 +18,7 @@ mod recordings;
 mod released_api;
 mod replicas;
 mod rolling_upgrade;
+mod server_states;
 mod sources;
 mod tls;
 mod topologies;

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use leasehold::Client;
-use leasehold_tests::{LONG_TTL, Program, Server, is_installed, program_path, programs};
+use leasehold_tests::{LONG_TTL, Program, Server, TIMEOUT, is_installed, program_path, programs};
 
 /// A process chooses its server program once, so the tests run in another one.
 fn fail_over(program: Program) {
@@ -70,16 +70,34 @@ async fn a_renewal_spares_other_locks_while_the_server_gets_emptier() {
     }
 }
 
-/// Without `GET`, the client must renew with `SET IFEQ`. Chance decides the round, since the server seeds its hashes.
-#[tokio::test]
+/// The same rounds with plain commands and `SET IFEQ`, as releases up to 0.1.6 sent them. Chance decides the round,
+/// since the server seeds its hashes.
+#[test]
 #[ignore = "needs other programs"]
-async fn set_ifeq_destroys_other_locks_in_redis_8_6_but_not_in_valkey() {
+fn set_ifeq_destroys_other_locks_in_redis_8_6_but_not_in_valkey() {
     for (program, rounds) in [(Program::Redis8_6, 1_000), (Program::Valkey9_1, 40)] {
-        if is_installed(program) {
-            let server = Server::start_program(program);
-            server.query::<()>(&["ACL", "SETUSER", "default", "-get"]);
-            let failed = first_failed_round(&server, rounds).await;
-            assert_eq!(failed.is_some(), program == Program::Redis8_6, "{program:?}: {failed:?}");
+        if !is_installed(program) {
+            continue;
         }
+        // A server with damaged memory can spin for ever in its crash report.
+        let server = Server::start_program_with(program, &["--crash-log-enabled", "no"]);
+        let mut connection = redis::Client::open(server.url()).unwrap().get_connection().unwrap();
+        connection.set_read_timeout(Some(TIMEOUT)).unwrap();
+        let mut succeeds = |command: &str| {
+            let words: Vec<&str> = command.split(' ').collect();
+            let reply = redis::cmd(words[0]).arg(&words[1..]).query(&mut connection);
+            matches!(reply, Ok(redis::Value::Okay | redis::Value::Int(1)))
+        };
+        let works = |round: usize| {
+            (0..64).all(|key| succeeds(&format!("SET {round}:{key} token NX PX 60000")))
+                && (0..64).rev().all(|left| {
+                    let mut renewed = if left <= 8 { 0..left } else { 0..0 };
+                    succeeds(&format!("DEL {round}:{left}"))
+                        && renewed.all(|key| {
+                            succeeds(&format!("SET {round}:{key} token IFEQ token PX 60000"))
+                        })
+                })
+        };
+        assert_eq!((0..rounds).all(works), program == Program::Valkey9_1, "{program:?}");
     }
 }

@@ -10,6 +10,7 @@ use leasehold_rig::libraries::Paths;
 use rustix::process::{Pid, Signal, kill_process};
 
 pub mod command;
+pub mod permissions;
 pub mod postgres;
 pub mod proxy;
 pub mod relay;
@@ -76,7 +77,12 @@ impl Server {
 
     /// Starts another server program.
     pub fn start_program(program: Program) -> Server {
-        Server(done(leasehold_rig::Server::start(with_downloads(program), &[])))
+        Server::start_program_with(program, &[])
+    }
+
+    /// Like [`start_with`](Self::start_with), for another server program.
+    pub fn start_program_with(program: Program, settings: &[&str]) -> Server {
+        Server(done(leasehold_rig::Server::start(with_downloads(program), settings)))
     }
 
     /// Like [`start_with`](Self::start_with), with a frozen wall clock that the test controls

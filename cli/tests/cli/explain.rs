@@ -48,7 +48,7 @@ struct NextStep {
     command: String,
 }
 
-fn root() -> &'static Path {
+pub(crate) fn root() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
 }
 
@@ -453,7 +453,7 @@ fn only_the_code_is_printed_on_request() {
 }
 
 /// Compares a file with what it must contain, or rewrites it.
-fn assert_generated(path: &str, text: &str) {
+pub(crate) fn assert_generated(path: &str, text: &str) {
     let file = root().join(path);
     if std::env::var_os("LEASEHOLD_UPDATE_DOCS").is_some_and(|value| value == "1") {
         fs::write(&file, text).unwrap();

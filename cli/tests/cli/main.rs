@@ -46,6 +46,8 @@ mod output_files;
 mod own_lock;
 mod parsers;
 mod path;
+#[cfg(all(feature = "servers", unix))]
+mod permissions;
 mod premises;
 mod proxy;
 mod real_locks;
