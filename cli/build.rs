@@ -14,10 +14,10 @@ const SOURCES: [&str; 11] = [
     "../sim/client/src",
     "../model/lifecycles",
     "../model/src",
-    "../crates/proof/src",
+    "../model/proof/src",
     "../sim/src",
     "../src",
-    "../crates/world/src",
+    "../model/world/src",
 ];
 
 fn main() -> io::Result<()> {

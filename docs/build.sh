@@ -32,6 +32,6 @@ if [ -n "$playground" ]; then
 fi
 mdbook build
 if [ -n "$playground" ]; then
-    crates/playground/build.sh target/site/playground
+    tools/playground/build.sh target/site/playground
 fi
 echo "To read it: python3 -m http.server --bind 127.0.0.1 --directory target/site"

@@ -49,7 +49,7 @@ def missing_paths() -> Iterator[str]:
 
 def broken_playground_links() -> Iterator[str]:
     """The playground is built separately, into a directory of the manual's site."""
-    for page in re.findall(r'href="\.\./([^"#]+)', read(ROOT / "crates/playground/web/index.html")):
+    for page in re.findall(r'href="\.\./([^"#]+)', read(ROOT / "tools/playground/web/index.html")):
         if not (ROOT / "target/site" / page).is_file():
             yield f"the playground links to {page}, which is not in the built manual"
 

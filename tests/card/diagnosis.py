@@ -26,7 +26,7 @@ class Loss(TypedDict):
 
 
 class Fact(TypedDict):
-    """crates/adversary/src/measure/truth/mod.rs describes the fields."""
+    """tools/adversary/src/measure/truth/mod.rs describes the fields."""
 
     cause: str
     vaguer: list[str]

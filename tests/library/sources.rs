@@ -8,7 +8,8 @@ fn root() -> PathBuf {
 }
 
 /// The folders with crates. That of the library is `src`.
-const FOLDERS: [&str; 8] = ["src", "model", "sim", "crates", "cli", "tests", "examples", "benches"];
+const FOLDERS: [&str; 10] =
+    ["crates", "src", "model", "sim", "validate", "tools", "cli", "tests", "examples", "benches"];
 
 /// Returns the Rust files in `folder`, each with its path relative to the workspace and its text.
 fn sources(folder: &str) -> Vec<(String, String)> {
@@ -46,7 +47,7 @@ fn quorums_and_validity_are_only_computed_in_the_protocol() {
     // The checked properties must be independent of the code that they check. The simulator chooses
     // clock rates at the limit that the drift allowance covers. A plan is shrunk by halves.
     let exceptions =
-        ["crates/world/src/properties.rs", "sim/src/plan.rs", "sim/client/src/shrink.rs"];
+        ["model/world/src/properties.rs", "sim/src/plan.rs", "sim/client/src/shrink.rs"];
     for folder in FOLDERS {
         for (name, text) in sources(folder) {
             let is_test = Path::new(&name).iter().any(|folder| folder == "tests");

@@ -2,7 +2,7 @@
 //! panic or hang, and what it reads must be the same after it is written and read again. An input
 //! that once failed is added to the corpus.
 //!
-//! Similar tests of traces are in `crates/world/tests`, and those of the state machine in
+//! Similar tests of traces are in `model/world/tests`, and those of the state machine in
 //! `src/protocol/properties`. Recordings, the rules of the proxy and its RESP parser also have
 //! their own.
 

@@ -1,4 +1,4 @@
-//! `leasehold test --description`. The rules of the comparison have their tests in `crates/compare`.
+//! `leasehold test --description`. The rules of the comparison have their tests in `tools/compare`.
 
 use std::fs;
 

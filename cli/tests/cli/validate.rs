@@ -316,11 +316,11 @@ fn ctrl_c_keeps_the_results_so_far() {
 #[test]
 fn no_trace_is_missing_from_the_built_in_ones() {
     let mut stored = traces(&root().join("tests/scenarios"));
-    stored.extend(traces(&root().join("crates/rig/src")));
+    stored.extend(traces(&root().join("validate/rig/src")));
     let built_in = leasehold_rig::built_in_traces().unwrap();
     for path in stored.keys() {
         let is_listed = built_in.iter().any(|(name, _)| name.file_name() == path.file_stem());
-        assert!(is_listed, "add {path:?} to crates/rig/src/built_in.rs");
+        assert!(is_listed, "add {path:?} to validate/rig/src/built_in.rs");
     }
     assert_eq!(built_in.len(), stored.len());
 }

@@ -31,7 +31,7 @@ fn every_file_is_used() {
         include_str!("v0_1_1.rs"),
         include_str!("checks.rs"),
         include_str!("../released_json.rs"),
-        include_str!("../../../../crates/playground/web/tests/link.js"),
+        include_str!("../../../../tools/playground/web/tests/link.js"),
         files.read("readings.json").as_str(),
         files.read("json-fields.txt").as_str(),
     ]

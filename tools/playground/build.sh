@@ -16,7 +16,7 @@ if [ ! -d "$(rustc --print target-libdir --target $target)" ]; then
 fi
 cargo build --locked --profile wasm --target $target -p leasehold-playground
 
-web=crates/playground/web
+web=tools/playground/web
 engine=${CARGO_TARGET_DIR:-target}/$target/wasm/leasehold-playground.wasm
 files=("$engine" "$web"/index.html "$web"/style.css "$web"/src/*.js)
 
