@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use leasehold::Retry;
 use leasehold::{AcquireError, Client, Loss, Vote};
-use leasehold_rig::libraries::Library;
 use leasehold_tests::{LONG_TTL, Server, eventually, library_paths, servers, stored, urls};
+use leasehold_validate::libraries::Library;
 
 /// Builds the program that uses go-redsync and returns its command line, or `None` if it cannot be
 /// built.

@@ -6,7 +6,7 @@ use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use leasehold_rig::libraries::Paths;
+use leasehold_validate::libraries::Paths;
 use rustix::process::{Pid, Signal, kill_process};
 
 pub mod command;

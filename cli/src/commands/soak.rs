@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use leasehold_rig::Program;
-use leasehold_rig::soak::{KEYS, NODES, Soak, SoakResult, TASKS, TTL, WORKERS};
+use leasehold_validate::soak::{KEYS, NODES, Soak, SoakResult, TASKS, TTL, WORKERS};
 use leasehold_world::{LockFailure, counted};
 
 use crate::duration::positive_duration;

@@ -1,8 +1,8 @@
 //! `leasehold worker`: a process that `soak` or `validate` has started.
 
-use leasehold_rig::libraries::run_leasehold;
-use leasehold_rig::soak::run_worker;
-use leasehold_rig::violations::hold_and_write;
+use leasehold_validate::libraries::run_leasehold;
+use leasehold_validate::soak::run_worker;
+use leasehold_validate::violations::hold_and_write;
 
 use crate::exit::{ExitStatus, Failure};
 use crate::servers::worker::WorkerKind;

@@ -5,9 +5,9 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use leasehold_rig::libraries::Library;
 use leasehold_tests::command::{command, leasehold};
 use leasehold_tests::{lengthening, library_paths, signal};
+use leasehold_validate::libraries::Library;
 use serde_json::Value;
 
 /// The digest of the script with which go-redsync renews a lock.

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use leasehold_rig::libraries::{Faults, Library, Options, compare_libraries};
 use leasehold_tests::{binary, done, lengthening, library_paths};
+use leasehold_validate::libraries::{Faults, Library, Options, compare_libraries};
 
 fn options(libraries: Vec<Library>, trial_ms: u64) -> Options {
     let paths = library_paths(vec![binary().into(), "worker".into(), "library".into()]);

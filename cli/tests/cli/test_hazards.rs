@@ -9,9 +9,9 @@ use std::path::Path;
 use std::process::Command;
 
 use leasehold_rig::Program;
-use leasehold_rig::libraries::lock_directory;
 use leasehold_tests::command::{Ended, leasehold};
 use leasehold_tests::is_installed;
+use leasehold_validate::libraries::lock_directory;
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use leasehold_protocol::Transport;
-use leasehold_rig::replay::{Replayer, ServerReplay, breaks_a_script};
-use leasehold_rig::violations::{CASES, Setup};
 use leasehold_sim::{Options, Profile, record};
 use leasehold_tests::command::{Ended, command, leasehold};
 use leasehold_tests::{Program, binary, is_installed, now, program_path};
+use leasehold_validate::replay::{Replayer, ServerReplay, breaks_a_script};
+use leasehold_validate::violations::{CASES, Setup};
 use leasehold_world::{Lifecycle, Trace, replay};
 
 /// Mutants of the client. They don't change what servers do.
@@ -317,10 +317,10 @@ fn ctrl_c_keeps_the_results_so_far() {
 fn no_trace_is_missing_from_the_built_in_ones() {
     let mut stored = traces(&root().join("tests/scenarios"));
     stored.extend(traces(&root().join("validate/rig/src")));
-    let built_in = leasehold_rig::built_in_traces().unwrap();
+    let built_in = leasehold_validate::built_in_traces().unwrap();
     for path in stored.keys() {
         let is_listed = built_in.iter().any(|(name, _)| name.file_name() == path.file_stem());
-        assert!(is_listed, "add {path:?} to validate/rig/src/built_in.rs");
+        assert!(is_listed, "add {path:?} to validate/src/built_in.rs");
     }
     assert_eq!(built_in.len(), stored.len());
 }
@@ -336,7 +336,7 @@ fn installed_it_replays_the_built_in_traces() {
     assert_eq!(code, 0, "{text}");
     let found: serde_json::Value = serde_json::from_str(&text).unwrap();
     assert_eq!(found["built_in"], true);
-    let count = leasehold_rig::built_in_traces().unwrap().len();
+    let count = leasehold_validate::built_in_traces().unwrap().len();
     assert_eq!(found["traces"].as_array().unwrap().len(), count);
 }
 

@@ -99,7 +99,7 @@ fn every_server_program_passes_and_every_trace_is_accounted_for() {
         assert_eq!(results["servers"][0]["version"], done(server.version()));
         assert!(prefixes.insert(results["prefix"].to_string()));
         let listed = &names(&results, "passed") | &names(&results, "skipped");
-        for (name, _) in done(leasehold_rig::built_in_traces()) {
+        for (name, _) in done(leasehold_validate::built_in_traces()) {
             assert!(listed.contains(name.to_str().unwrap()), "{name:?}");
         }
         assert_used_and_empty(&server);

@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use std::process::Command;
 use std::sync::Mutex;
 
-use leasehold_rig::libraries::Paths;
 use leasehold_tests::library_paths;
+use leasehold_validate::libraries::Paths;
 
 type Build = fn(&Paths) -> Result<Vec<OsString>, String>;
 

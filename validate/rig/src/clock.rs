@@ -133,7 +133,7 @@ impl Clock {
 }
 
 /// Reads `CLOCK_MONOTONIC`, which all processes of a machine share.
-pub(crate) fn monotonic_us() -> i64 {
+pub fn monotonic_us() -> i64 {
     let now = clock_gettime(ClockId::Monotonic);
     now.tv_sec * 1_000_000 + now.tv_nsec / 1_000
 }

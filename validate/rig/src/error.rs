@@ -131,7 +131,7 @@ pub enum RigError {
 
 impl RigError {
     /// For `map_err`: wraps an I/O error with the operation that failed.
-    pub(crate) fn system(what: &'static str) -> impl FnOnce(io::Error) -> RigError {
+    pub fn system(what: &'static str) -> impl FnOnce(io::Error) -> RigError {
         move |error| RigError::System { what, error }
     }
 }

@@ -6,38 +6,25 @@
 //!   time.
 //! - [`Replica`]: a replica whose replication can be interrupted.
 //! - [`Proxy`]: a TCP proxy that injects network faults between clients and a server.
-//! - [`replay`]: replays traces of the model checker and the simulator on real servers.
-//! - [`live`]: tests the library against running servers, without controlling them.
-//! - [`violations`]: breaks one assumption of the lock at a time and shows what goes wrong.
-//! - [`soak`]: runs the library under random faults for a long time.
-//! - [`libraries`]: runs other lock libraries and this one under the same faults.
+//! - [`processes`]: child processes that end with their parent.
 
-mod built_in;
 mod clock;
 mod connection;
 mod error;
-mod home_made;
-pub mod libraries;
-pub mod live;
-mod processes;
+pub mod processes;
 mod program;
 pub mod proxy;
-pub mod replay;
 mod replica;
-mod rng;
+pub mod rng;
 mod server;
-pub mod soak;
-pub mod violations;
-mod worker;
 
-pub use built_in::built_in_traces;
-pub use clock::Clock;
+pub use clock::{Clock, monotonic_us};
 pub use connection::Connection;
 pub use error::RigError;
 pub use program::{Program, try_to_run};
 pub use proxy::Proxy;
 pub use replica::Replica;
-pub use server::Server;
+pub use server::{Server, version};
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -73,7 +60,11 @@ pub fn block_on<T>(future: impl Future<Output = Result<T, RigError>>) -> Result<
     runtime()?.block_on(future)
 }
 
-fn runtime() -> Result<Runtime, RigError> {
+/// A tokio runtime for this thread.
+///
+/// # Errors
+/// [`RigError::System`] if it cannot be created.
+pub fn runtime() -> Result<Runtime, RigError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(RigError::system("creating a tokio runtime"))
 }

@@ -16,44 +16,44 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A child process, killed when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Process(Child);
+pub struct Process(Child);
 
 impl Process {
-    pub(crate) fn id(&self) -> u32 {
+    pub fn id(&self) -> u32 {
         self.0.id()
     }
 
     /// Takes the pipe from its standard output. Returns `None` after the first call.
-    pub(crate) fn take_stdout(&mut self) -> Option<ChildStdout> {
+    pub fn take_stdout(&mut self) -> Option<ChildStdout> {
         self.0.stdout.take()
     }
 
     /// Takes the pipe from its standard error. Returns `None` after the first call.
-    pub(crate) fn take_stderr(&mut self) -> Option<ChildStderr> {
+    pub fn take_stderr(&mut self) -> Option<ChildStderr> {
         self.0.stderr.take()
     }
 
-    pub(crate) fn signal(&self, signal: Signal) -> io::Result<()> {
+    pub fn signal(&self, signal: Signal) -> io::Result<()> {
         Ok(kill_process(Pid::from_child(&self.0), signal)?)
     }
 
     /// Whether the process is stopped by SIGSTOP.
-    pub(crate) fn is_stopped(&self) -> bool {
+    pub fn is_stopped(&self) -> bool {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.id()));
         stat.is_ok_and(|stat| stat.contains(") T "))
     }
 
     /// The exit status, or `None` while the process is running.
-    pub(crate) fn status(&mut self) -> io::Result<Option<ExitStatus>> {
+    pub fn status(&mut self) -> io::Result<Option<ExitStatus>> {
         self.0.try_wait()
     }
 
-    pub(crate) fn close_input(&mut self) {
+    pub fn close_input(&mut self) {
         drop(self.0.stdin.take());
     }
 
     /// Closes its standard input and waits until it exits. Kills it after `timeout`.
-    pub(crate) fn end(&mut self, timeout: Duration) -> io::Result<ExitStatus> {
+    pub fn end(&mut self, timeout: Duration) -> io::Result<ExitStatus> {
         self.close_input();
         let started = now();
         while started.elapsed() < timeout {
@@ -66,7 +66,7 @@ impl Process {
     }
 
     /// Kills the process with SIGKILL if it is running, and returns its exit status.
-    pub(crate) fn kill(&mut self) -> io::Result<ExitStatus> {
+    pub fn kill(&mut self) -> io::Result<ExitStatus> {
         // This only fails if the process has exited.
         let _ = self.0.kill();
         self.0.wait()
@@ -86,7 +86,7 @@ type Request = (Command, mpsc::Sender<io::Result<Process>>);
 ///
 /// `PR_SET_PDEATHSIG` (see [`killed_with_parent`]) sends its signal when the *thread* that started
 /// the process ends. So all processes are started by one thread that lives as long as this process.
-pub(crate) fn spawn(command: Command) -> io::Result<Process> {
+pub fn spawn(command: Command) -> io::Result<Process> {
     static SPAWNER: OnceLock<mpsc::Sender<Request>> = OnceLock::new();
     let spawner = SPAWNER.get_or_init(|| {
         let (requests, received) = mpsc::channel::<Request>();
@@ -105,7 +105,7 @@ pub(crate) fn spawn(command: Command) -> io::Result<Process> {
 
 /// Returns a command whose process the kernel kills when this process ends. That needs `setpriv`;
 /// without it the command is the plain program. `words` are the program and its arguments.
-pub(crate) fn killed_with_parent<S: AsRef<OsStr>>(words: &[S]) -> Command {
+pub fn killed_with_parent<S: AsRef<OsStr>>(words: &[S]) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL"]).args(words);
     if let Some((program, arguments)) = words.split_first()

@@ -206,7 +206,7 @@ impl Server {
 }
 
 /// The name and version of a server with this `INFO`.
-pub(crate) fn version(info: &InfoDict) -> Option<String> {
+pub fn version(info: &InfoDict) -> Option<String> {
     // Valkey also reports the Redis version that it is compatible with.
     ["valkey", "redis"].into_iter().find_map(|name| {
         let version: String = info.get(&format!("{name}_version"))?;

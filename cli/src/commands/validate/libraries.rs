@@ -1,7 +1,7 @@
 //! `leasehold validate --libraries`: runs this library and other lock libraries under the same
 //! faults.
 
-use leasehold_rig::libraries::{
+use leasehold_validate::libraries::{
     Counts, Library, LibraryComparison, Options, Paths, Trial, Workload, compare_libraries,
 };
 

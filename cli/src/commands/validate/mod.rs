@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use leasehold_rig::Program;
-use leasehold_rig::replay::{Replayer, ServerReplay, breaks_a_script};
+use leasehold_validate::replay::{Replayer, ServerReplay, breaks_a_script};
 use leasehold_world::{Named, Property, Trace, counted, failure_of};
 use serde::Serialize;
 

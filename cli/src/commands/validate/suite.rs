@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use indicatif::ProgressBar;
-use leasehold_rig::replay::{Replayer, ServerReplay, breaks_a_script};
-use leasehold_rig::violations::{CASES, Outcome, Setup};
-use leasehold_rig::{Program, built_in_traces};
+use leasehold_rig::Program;
+use leasehold_validate::built_in_traces;
+use leasehold_validate::replay::{Replayer, ServerReplay, breaks_a_script};
+use leasehold_validate::violations::{CASES, Outcome, Setup};
 use leasehold_world::{Trace, counted};
 use serde::Serialize;
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use leasehold::{ConnectError, Endpoint};
-use leasehold_rig::built_in_traces;
-use leasehold_rig::live::{LiveError, MAX_TIMEOUT, Options, validate};
+use leasehold_validate::built_in_traces;
+use leasehold_validate::live::{LiveError, MAX_TIMEOUT, Options, validate};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::{ValidateArgs, files, main_failure};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use leasehold_rig::live::{Check, Group, Outcome, TTL, Validation};
+use leasehold_validate::live::{Check, Group, Outcome, TTL, Validation};
 use leasehold_world::{LockFailure, Named, counted};
 use serde::Serialize;
 

@@ -6,15 +6,15 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use leasehold_rig::proxy::Rule;
+use leasehold_rig::rng::number;
+use leasehold_rig::{RigError, now};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use rustix::process::Signal;
 
 use super::cluster::Cluster;
 use super::{GUARDED, NODES, WORKERS};
-use crate::proxy::Rule;
-use crate::rng::number;
-use crate::{RigError, now};
 
 /// With a TTL of two seconds the drift allowance covers 5,530 ppm.
 const MAX_DRIFT_PPM: u64 = 5_000;

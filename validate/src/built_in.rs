@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
+use leasehold_rig::RigError;
 use leasehold_world::Trace;
-
-use crate::RigError;
 
 /// The name and text of each of these files in a directory.
 macro_rules! files {

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use leasehold::Retry;
 use leasehold::{Client, ExtendError, Guard, Loss, Vote, Votes};
+use leasehold_rig::monotonic_us;
+use leasehold_rig::rng::duration;
+use leasehold_rig::{RigError, TIMEOUT, block_on};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use tokio::time::{sleep, timeout};
 
-use crate::clock::monotonic_us;
-use crate::rng::duration;
 use crate::worker::{Event, EventKind};
-use crate::{RigError, TIMEOUT, block_on};
 
 /// Runs a workload. The arguments are
 /// `renew|contend KEY TTL_MS TASKS RUN_MS SEED guard|no-guard URL...`.

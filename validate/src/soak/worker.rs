@@ -5,15 +5,15 @@ use std::io::BufRead;
 use std::time::Duration;
 
 use leasehold::{AcquireError, Client, Guard, Loss};
+use leasehold_rig::rng::{duration, number};
+use leasehold_rig::{RigError, TIMEOUT, block_on, now};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::{KEYS, TASKS, TTL};
-use crate::rng::{duration, number};
 use crate::worker::{Event, EventKind};
-use crate::{RigError, TIMEOUT, block_on, now};
 
 const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -14,6 +14,7 @@ use std::fmt;
 
 use leasehold::conformance::{Capabilities, LeaseCommands, kill, load_extend_script};
 use leasehold_protocol::{Command, Extend, Mutant};
+use leasehold_rig::{Clock, Connection, Program, Replica, RigError, Server};
 use leasehold_world::message::Link;
 use leasehold_world::narrate::{said, verb};
 use leasehold_world::{
@@ -24,7 +25,6 @@ use redis::{Value as Reply, cmd};
 use serde::Serialize;
 
 use crate::home_made::PlainCommand;
-use crate::{Clock, Connection, Program, Replica, RigError, Server};
 
 /// The duration of one tick of the model checker on a server.
 const TICK_US: i64 = 1_000_000;

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use leasehold::{Client, ConnectError, Guard};
 use leasehold_protocol::{Answer, Command};
+use leasehold_rig::now;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::expiry::shortest_life;
 use super::session::{HOLDER, Session};
 use super::{Check, Group, Options, Problem, TTL, in_parallel, unless_stopped};
-use crate::now;
 
 const CLIENTS: usize = 4;
 

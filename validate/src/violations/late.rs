@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use leasehold::AcquireError;
+use leasehold_rig::{Program, RigError, block_on};
 use leasehold_world::{Property, Trace};
 
 use super::{KEY, Outcome, builder, calls, servers};
 use crate::replay::Replayer;
-use crate::{Program, RigError, block_on};
 
 macro_rules! counterexample {
     ($name:literal) => {
@@ -89,7 +89,7 @@ pub(super) fn paused_server(program: Program) -> Result<Outcome, RigError> {
         }
         // The client's task sends the release when it is next scheduled.
         let mut waited = Duration::ZERO;
-        while calls(server, "eval")? == 0 && waited < crate::TIMEOUT {
+        while calls(server, "eval")? == 0 && waited < leasehold_rig::TIMEOUT {
             tokio::time::sleep(Duration::from_millis(5)).await;
             waited += Duration::from_millis(5);
         }

@@ -11,12 +11,11 @@ use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use leasehold_rig::monotonic_us;
+use leasehold_rig::processes::{Process, spawn};
+use leasehold_rig::{RigError, TIMEOUT};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
-
-use crate::clock::monotonic_us;
-use crate::processes::{Process, spawn};
-use crate::{RigError, TIMEOUT};
 
 /// An event of a task, which a worker prints as a line of JSON. `tests/interop/README.md` describes the
 /// format.

@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 
 use leasehold::ConnectError;
+use leasehold_rig::RigError;
 use leasehold_world::ReplayError;
 use serde::Serialize;
-
-use crate::RigError;
 
 #[derive(Debug, Serialize)]
 pub struct Validation {

@@ -6,11 +6,11 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use leasehold::Client;
+use leasehold_rig::processes::{killed_with_parent, spawn};
+use leasehold_rig::{RigError, TIMEOUT, block_on, eventually};
 use rustix::process::{Signal, getpid, kill_process};
 
 use super::{KEY, Outcome, Setup, builder, servers};
-use crate::processes::{killed_with_parent, spawn};
-use crate::{RigError, TIMEOUT, block_on, eventually};
 
 /// The Redis list to which the holders of the lock append their names.
 const LIST: &str = "writers";

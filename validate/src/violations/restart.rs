@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use leasehold::{AcquireError, Client, Guard, Vote};
+use leasehold_rig::{Program, RigError, Server, block_on, eventually, now};
 
 use super::{KEY, Outcome, Owners, builder_for, calls, servers};
-use crate::{Program, RigError, Server, block_on, eventually, now};
 
 const TTL: Duration = Duration::from_secs(3);
 
@@ -54,7 +54,7 @@ pub(super) fn run(program: Program, guarded: bool) -> Result<Outcome, RigError> 
                 }
                 Err(error) => return Err(error.into()),
             }
-            if began.elapsed() > crate::TIMEOUT {
+            if began.elapsed() > leasehold_rig::TIMEOUT {
                 return Err(RigError::Setup("B did not acquire the lock in time".to_owned()));
             }
             tokio::time::sleep(Duration::from_millis(10)).await;

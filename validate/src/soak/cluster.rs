@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use std::thread::{self, JoinHandle, sleep};
 use std::time::Duration;
 
+use leasehold_rig::monotonic_us;
+use leasehold_rig::processes::killed_with_parent;
+use leasehold_rig::{Proxy, RigError, Server, TIMEOUT};
 use rustix::process::Signal;
 
 use super::recordings::{Recordings, check_recordings};
 use super::{LONGEST_DELAY, NODES, Soak, SoakResult, TTL, WORKERS};
-use crate::clock::monotonic_us;
-use crate::processes::killed_with_parent;
 use crate::worker::{Event, EventKind, Holding, Worker, compare, holdings};
-use crate::{Proxy, RigError, Server, TIMEOUT};
 
 pub(super) struct Cluster {
     pub(super) servers: Vec<Server>,

@@ -5,16 +5,16 @@ use std::ffi::OsString;
 use std::thread::sleep;
 use std::time::Duration;
 
+use leasehold_rig::monotonic_us;
+use leasehold_rig::processes::killed_with_parent;
+use leasehold_rig::proxy::Proxy;
+use leasehold_rig::{Program, RigError, Server, now};
 use serde::Serialize;
 
 use super::counting::count;
 use super::monitor::Monitor;
 use super::{Faults, Library, Options, Workload};
-use crate::clock::monotonic_us;
-use crate::processes::killed_with_parent;
-use crate::proxy::Proxy;
 use crate::worker::{Event, EventKind, Worker, compare, holdings};
-use crate::{Program, RigError, Server, now};
 
 const NODES: usize = 3;
 /// The prefix of all keys.

@@ -8,14 +8,14 @@ use leasehold::conformance::{
 };
 use leasehold_protocol::permissions::{Availability, Feature, Needs, RedisCommand};
 use leasehold_protocol::{Answer, Command, Extend};
+use leasehold_rig::now;
+use leasehold_rig::version;
 use leasehold_world::narrate::{said, verb};
 use redis::{Value, cmd};
 
 use super::link::{Link, describe, is_forbidden};
 use super::{Problem, TTL, TestedServer};
 use crate::home_made::PlainCommand;
-use crate::now;
-use crate::server::version;
 
 /// Identifies a lease, and so the value of its keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -23,9 +23,9 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
 
+use leasehold_rig::{Program, RigError, now};
 use serde::Serialize;
 
-use crate::{Program, RigError, now};
 use cluster::Cluster;
 use faults::FaultInjector;
 

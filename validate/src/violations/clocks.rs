@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use leasehold::Retry;
 use leasehold::{AcquireError, Client, Guard, Vote};
+use leasehold_rig::{Program, RigError, Server, block_on};
 
 use super::restart::hold_at_two;
 use super::{KEY, Outcome, Owners, builder, servers};
-use crate::{Program, RigError, Server, block_on};
 
 const TTL: Duration = Duration::from_secs(30);
 
@@ -63,7 +63,7 @@ struct IdleClient {
 
 impl IdleClient {
     fn connect(servers: &[Server]) -> Result<IdleClient, RigError> {
-        let runtime = crate::runtime()?;
+        let runtime = leasehold_rig::runtime()?;
         let floor = Duration::from_millis(2);
         let client = builder(servers).ttl(DRIFT_TTL).drift(FACTOR_PPM, floor);
         let client = runtime.block_on(client.connect())?;
