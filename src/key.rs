@@ -2,12 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use crc::{CRC_16_XMODEM, Crc};
-
-/// The number of hash slots of a Redis Cluster.
-pub(crate) const SLOTS: u16 = 16_384;
-
-const CRC: Crc<u16> = Crc::<u16>::new(&CRC_16_XMODEM);
+use crate::protocol::slots::{SLOTS, slot};
 
 /// One key, or several that each node grants together or not at all. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,12 +63,6 @@ impl Key {
         let first = slots.next()?;
         slots.all(|slot| slot == first).then_some(first)
     }
-}
-
-pub(crate) fn slot(name: &str) -> u16 {
-    // If there is text in the first pair of braces, only that counts.
-    let tag = name.split_once('{').and_then(|(_, rest)| rest.split_once('}')).map(|(tag, _)| tag);
-    CRC.checksum(tag.filter(|tag| !tag.is_empty()).unwrap_or(name).as_bytes()) % SLOTS
 }
 
 /// The lowest number in each slot.

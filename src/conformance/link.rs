@@ -12,12 +12,14 @@ use tokio::time::timeout;
 use crate::builder::Builder;
 use crate::connect_error::{ConnectError, NodeError};
 use crate::endpoint::{Discovery, Endpoint, display_address};
-use crate::key::{SLOTS, name_in_slot};
+use crate::key::name_in_slot;
 use crate::net::connection::BufferedStream;
 use crate::net::handshake::{self, Handshake, ServerInfo};
 use crate::net::stream::Stream;
-use crate::net::{discovery, resp, scripts};
+use crate::net::{discovery, resp};
 use crate::prefix::Prefix;
+use crate::protocol::scripts;
+use crate::protocol::slots::SLOTS;
 
 /// A node of a builder, whose servers are not located yet.
 #[derive(Clone, Debug)]

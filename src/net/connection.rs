@@ -19,9 +19,9 @@ use crate::endpoint::{Discovery, Endpoint, display_address};
 use crate::net::discovery::{self, Opened};
 use crate::net::handshake::{Handshake, ServerInfo};
 use crate::net::resp;
-use crate::net::scripts;
 use crate::net::sentinels::Sentinels;
 use crate::net::stream::Stream;
+use crate::protocol::scripts;
 use crate::protocol::{Instant, Micros, Span};
 use crate::token::Random;
 

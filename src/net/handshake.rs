@@ -207,7 +207,7 @@ pub(crate) struct Handshake {
 
 impl Handshake {
     /// Writes the first commands of the handshake to `out`. `marker` is the SHA-1 of a
-    /// [marker](crate::net::scripts::marker) that this client has loaded on an earlier connection.
+    /// [marker](crate::protocol::scripts::marker) that this client has loaded on an earlier connection.
     pub(crate) fn start(
         login: &RedisConnectionInfo,
         script: &'static str,

@@ -18,9 +18,6 @@ use crate::net::connection::{Connection, ConnectionEvent};
 use crate::net::resp;
 use crate::protocol::{Instant, Micros, Span};
 
-/// The default of [`Listener::channel_prefix`].
-pub(crate) const CHANNEL_PREFIX: &str = "leasehold:released:";
-
 /// Longest random delay before a notified waiter retries, so that the waiters of different clients
 /// do not all retry at once.
 const WAKE_JITTER: Span = 4_000;

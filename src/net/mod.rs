@@ -1,5 +1,4 @@
-//! Connections to Redis nodes: sockets, the RESP protocol, and the commands and scripts that are
-//! sent.
+//! Connections to Redis nodes: sockets, the RESP protocol, and the commands that are sent.
 
 #[cfg_attr(
     not(feature = "__conformance"),
@@ -22,7 +21,6 @@ pub(crate) mod node;
 pub(crate) mod probes;
 pub(crate) mod replicas;
 pub(crate) mod resp;
-pub(crate) mod scripts;
 mod sentinels;
 pub(crate) mod stream;
 #[cfg(feature = "tls")]

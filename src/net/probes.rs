@@ -16,11 +16,12 @@ use redis::{Cmd, ToRedisArgs, Value};
 
 use crate::connect_error::NodeError;
 use crate::net::capabilities::MissingPermission;
-use crate::net::{resp, scripts};
+use crate::net::resp;
 use crate::prefix::Prefix;
 use crate::protocol::permissions::{
     Availability, CommandSet, Feature, Lack, Needs, RedisCommand, Support,
 };
+use crate::protocol::scripts;
 
 /// A value that no lease stores.
 const NO_TOKEN: &str = "leasehold-probe";

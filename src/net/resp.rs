@@ -12,9 +12,9 @@ use redis::Value;
 
 use crate::key::Key;
 use crate::net::capabilities::Capabilities;
-use crate::net::listener::CHANNEL_PREFIX;
-use crate::net::scripts;
 use crate::protocol::permissions::{Feature, RedisCommand};
+use crate::protocol::scripts;
+use crate::protocol::scripts::CHANNEL_PREFIX;
 use crate::protocol::{Answer, Command, Count};
 
 /// Encodes a command without allocating, because every lease sends several.

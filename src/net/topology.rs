@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use redis::{ConnectionAddr, Value};
 
 use crate::endpoint::{AddressMap, UNKNOWN_HOST, host_port};
-use crate::key::SLOTS;
+use crate::protocol::slots::SLOTS;
 
 /// Shared by the connections of a client to all shards of a cluster.
 pub(crate) struct Topology {

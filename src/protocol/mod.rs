@@ -72,7 +72,8 @@
 //! [`retry`] (when to try again), [`sharing`] (when other clients get the lock), [`process`] and
 //! [`restart_guard`] (which server process replies, and since when its replies count), [`primary`] (which server
 //! to use during a failover), [`replicas`] (which replies a `WAIT` confirms), [`placement`] (which shard of a
-//! cluster to use), [`several_keys`], [`permissions`] (which commands a server is sent).
+//! cluster to use), [`several_keys`], [`permissions`] (which commands a server is sent) and their
+//! [`scripts`].
 #![no_std]
 #![deny(missing_docs)]
 
@@ -99,10 +100,12 @@ pub mod replicas;
 pub mod restart_guard;
 pub mod retry;
 pub mod round;
+pub mod scripts;
 #[cfg(feature = "serde")]
 mod serde_impls;
 pub mod several_keys;
 pub mod sharing;
+pub mod slots;
 pub mod validity;
 
 pub use answer::{Answer, Command};

@@ -69,7 +69,7 @@ use crate::client::Client;
 use crate::clock::Clock;
 use crate::connect_error::BadUrl;
 use crate::endpoint::{Endpoint, host_port};
-use crate::key::{SLOTS, slot};
+use crate::protocol::slots::{SLOTS, slot};
 use crate::task::Task;
 use crate::token::Random;
 

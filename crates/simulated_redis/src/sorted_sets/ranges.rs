@@ -126,51 +126,51 @@ fn remove(call: &mut Call<'_>, arguments: &[&[u8]], by: By) -> Outcome {
     call.resize(arguments[1], |set: &mut SortedSet| drop(set.remove_ranks(ranks)))
 }
 
-pub(in super::super) fn zrange(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zrange(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     range(call, arguments, None)
 }
 
-pub(in super::super) fn zrevrange(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zrevrange(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     range(call, arguments, Some((By::Rank, true)))
 }
 
-pub(in super::super) fn zrangebyscore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zrangebyscore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     range(call, arguments, Some((By::Score, false)))
 }
 
-pub(in super::super) fn zrevrangebyscore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zrevrangebyscore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     range(call, arguments, Some((By::Score, true)))
 }
 
-pub(in super::super) fn zrangebylex(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zrangebylex(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     range(call, arguments, Some((By::Member, false)))
 }
 
-pub(in super::super) fn zrevrangebylex(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zrevrangebylex(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     range(call, arguments, Some((By::Member, true)))
 }
 
-pub(in super::super) fn zrangestore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zrangestore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     let (entries, _) = select(call, &arguments[2..], None, true)?;
     Ok(call.store(arguments[1], SortedSet::from_iter(entries)))
 }
 
-pub(in super::super) fn zcount(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zcount(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     Ok(Reply::count(ranks(call, &arguments[1..], By::Score, false)?.len()))
 }
 
-pub(in super::super) fn zlexcount(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zlexcount(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     Ok(Reply::count(ranks(call, &arguments[1..], By::Member, false)?.len()))
 }
 
-pub(in super::super) fn zremrangebyrank(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zremrangebyrank(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     remove(call, arguments, By::Rank)
 }
 
-pub(in super::super) fn zremrangebyscore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zremrangebyscore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     remove(call, arguments, By::Score)
 }
 
-pub(in super::super) fn zremrangebylex(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zremrangebylex(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     remove(call, arguments, By::Member)
 }

@@ -107,36 +107,36 @@ impl Access {
 
 /// Flags of commands. Some are also ACL categories.
 pub(super) mod flag {
-    pub(in super::super) const READ: u32 = 1 << 0;
-    pub(in super::super) const WRITE: u32 = 1 << 1;
-    pub(in super::super) const DENY_OOM: u32 = 1 << 2;
-    pub(in super::super) const FAST: u32 = 1 << 3;
-    pub(in super::super) const ADMIN: u32 = 1 << 4;
-    pub(in super::super) const DANGEROUS: u32 = 1 << 5;
+    pub(crate) const READ: u32 = 1 << 0;
+    pub(crate) const WRITE: u32 = 1 << 1;
+    pub(crate) const DENY_OOM: u32 = 1 << 2;
+    pub(crate) const FAST: u32 = 1 << 3;
+    pub(crate) const ADMIN: u32 = 1 << 4;
+    pub(crate) const DANGEROUS: u32 = 1 << 5;
     /// Runs while the server loads its data.
-    pub(in super::super) const LOADING: u32 = 1 << 6;
+    pub(crate) const LOADING: u32 = 1 << 6;
     /// Runs on a replica without its primary.
-    pub(in super::super) const STALE: u32 = 1 << 7;
+    pub(crate) const STALE: u32 = 1 << 7;
     /// Runs while a script takes too long.
-    pub(in super::super) const BUSY: u32 = 1 << 8;
-    pub(in super::super) const NO_SCRIPT: u32 = 1 << 9;
-    pub(in super::super) const NO_AUTH: u32 = 1 << 10;
+    pub(crate) const BUSY: u32 = 1 << 8;
+    pub(crate) const NO_SCRIPT: u32 = 1 << 9;
+    pub(crate) const NO_AUTH: u32 = 1 << 10;
     /// Runs at once in a transaction, instead of being queued.
-    pub(in super::super) const UNQUEUED: u32 = 1 << 11;
+    pub(crate) const UNQUEUED: u32 = 1 << 11;
     /// Runs on a connection with subscriptions, in RESP2.
-    pub(in super::super) const SUBSCRIBED: u32 = 1 << 12;
-    pub(in super::super) const KEYSPACE: u32 = 1 << 13;
-    pub(in super::super) const STRING: u32 = 1 << 14;
-    pub(in super::super) const HASH: u32 = 1 << 15;
-    pub(in super::super) const STREAM: u32 = 1 << 16;
-    pub(in super::super) const PUBSUB: u32 = 1 << 17;
-    pub(in super::super) const CONNECTION: u32 = 1 << 18;
-    pub(in super::super) const TRANSACTION: u32 = 1 << 19;
-    pub(in super::super) const SCRIPTING: u32 = 1 << 20;
-    pub(in super::super) const BLOCKING: u32 = 1 << 21;
-    pub(in super::super) const LIST: u32 = 1 << 22;
-    pub(in super::super) const SET: u32 = 1 << 23;
-    pub(in super::super) const ZSET: u32 = 1 << 24;
+    pub(crate) const SUBSCRIBED: u32 = 1 << 12;
+    pub(crate) const KEYSPACE: u32 = 1 << 13;
+    pub(crate) const STRING: u32 = 1 << 14;
+    pub(crate) const HASH: u32 = 1 << 15;
+    pub(crate) const STREAM: u32 = 1 << 16;
+    pub(crate) const PUBSUB: u32 = 1 << 17;
+    pub(crate) const CONNECTION: u32 = 1 << 18;
+    pub(crate) const TRANSACTION: u32 = 1 << 19;
+    pub(crate) const SCRIPTING: u32 = 1 << 20;
+    pub(crate) const BLOCKING: u32 = 1 << 21;
+    pub(crate) const LIST: u32 = 1 << 22;
+    pub(crate) const SET: u32 = 1 << 23;
+    pub(crate) const ZSET: u32 = 1 << 24;
 }
 use flag::*;
 

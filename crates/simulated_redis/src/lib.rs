@@ -4,19 +4,8 @@
 //! sets, sorted sets and streams. Replies, errors and expiry are those of the [`Version`] in its
 //! [`Options`]. It does no I/O and reads no clock: equal calls give equal bytes.
 //!
-//! ```
-//! use std::time::Duration;
-//! use leasehold::testing::server::{Options, Server};
-//!
-//! let mut server = Server::new(Options::default());
-//! let connection = server.connect();
-//! let mut reply = Vec::new();
-//! server.receive(Duration::ZERO, connection, b"SET lock token NX PX 100\r\n");
-//! server.receive(Duration::from_millis(99), connection, b"GET lock\r\n");
-//! server.receive(Duration::from_millis(101), connection, b"GET lock\r\n");
-//! server.take_output(connection, &mut reply);
-//! assert_eq!(reply, b"+OK\r\n$5\r\ntoken\r\n$-1\r\n");
-//! ```
+//! Users reach it as `leasehold::testing::server`, which has an example. The items that are hidden here serve
+//! the library's simulated network and `leasehold fake`.
 
 mod acl;
 mod arguments;
@@ -36,7 +25,7 @@ mod info;
 mod keys;
 mod keyspace;
 mod lists;
-#[cfg(feature = "__lua")]
+#[cfg(feature = "lua")]
 mod lua;
 mod order;
 mod own_scripts;
@@ -66,7 +55,7 @@ pub use acl::{UnknownRule, User};
 pub use changes::{Change, ExecutedCommand, StoredValue};
 pub use clock::ServerClock;
 pub use connection::ConnectionId;
-#[cfg(feature = "__lua")]
+#[cfg(feature = "lua")]
 #[doc(hidden)]
 pub use lua::LuaScripts;
 #[doc(hidden)]
@@ -82,15 +71,18 @@ pub use unsupported::Refusal;
 pub use version::{Product, Version};
 
 use blocking::Blocked;
-pub(in crate::testing) use changes::{TtlChange, TtlEvent};
+#[doc(hidden)]
+pub use changes::{TtlChange, TtlEvent};
 use connection::Connection;
 use keyspace::{DATABASES, Keyspace, Value};
 use order::Order;
 use replication::Replication;
-pub(in crate::testing) use replication::Snapshot;
+#[doc(hidden)]
+pub use replication::Snapshot;
 use scripts::ScriptCache;
 use slots::Slots;
-pub(in crate::testing) use slots::{SlotTable, slot_of};
+#[doc(hidden)]
+pub use slots::{SlotTable, slot_of};
 use tracking::Tracker;
 use unsupported::Unsupported;
 use version::Since;
@@ -249,11 +241,12 @@ impl Server {
         }
     }
 
-    /// A server for the data of a test. It runs any Lua script if the feature `testing-data` is on, and
+    /// A server for the data of a test. It runs any Lua script if the feature `lua` is on, and
     /// `seed` makes the choices that Redis leaves open.
-    pub(in crate::testing) fn for_data(seed: u64) -> Server {
+    #[doc(hidden)]
+    pub fn for_data(seed: u64) -> Server {
         let options = Options::default();
-        #[cfg(feature = "__lua")]
+        #[cfg(feature = "lua")]
         let options = Options { scripts: Box::new(LuaScripts::new(seed)), ..options };
         Server::new(options).with_order(seed)
     }
@@ -510,7 +503,7 @@ fn split_mix(state: &mut u64) -> u64 {
 
 impl Server {
     /// Copies the keys that `other` stores at `now` and that `is_wanted`, with their expiry.
-    pub(super) fn copy_keys(
+    pub(crate) fn copy_keys(
         &mut self,
         other: &Server,
         now: Duration,

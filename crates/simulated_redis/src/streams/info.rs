@@ -26,7 +26,7 @@ fn map<const N: usize>(fields: [(&str, Reply); N]) -> Reply {
     Reply::Array(fields.into_iter().flat_map(|(name, value)| [Reply::bulk(name), value]).collect())
 }
 
-pub(in super::super) fn groups(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn groups(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     call.shape = Shape::Maps;
     let Stream { log, groups } = call.stream(arguments[2])?.ok_or(errors::NO_SUCH_KEY)?;
     let replies = groups.iter().map(|(name, group)| {
@@ -43,7 +43,7 @@ pub(in super::super) fn groups(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outc
     Ok(Reply::Array(replies.collect()))
 }
 
-pub(in super::super) fn consumers(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn consumers(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     call.shape = Shape::Maps;
     let (key, name, now_ms) = (arguments[2], arguments[3], call.server.now_ms());
     let stream = call.stream(key)?.ok_or(errors::NO_SUCH_KEY)?;

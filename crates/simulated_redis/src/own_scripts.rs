@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 
+use leasehold_protocol::scripts::{self, CHANNEL_PREFIX};
+
 use super::reply::{Reply, Text};
 use super::scripts::{Script, ScriptContext, ScriptEngine};
 use super::version::Since;
-use crate::net::listener::CHANNEL_PREFIX;
-use crate::net::scripts;
 
 /// Runs the scripts that this library sends, and no others: it does in Rust what they do in Lua.
 #[derive(Clone, Copy, Debug, Default)]
@@ -17,7 +17,6 @@ enum Action {
     Acquire,
     Extend,
     Exchange,
-    #[cfg(feature = "__conformance")]
     ExtendOrSet,
     Release,
     ReleaseOne,
@@ -40,7 +39,6 @@ const ACTIONS: &[(&str, Action)] = &[
     (scripts::RELEASE, Action::Release),
     (scripts::RELEASE_AND_PUBLISH_TO, Action::ReleaseAndNotifyTo),
     (scripts::RELEASE_LATER, Action::ReleaseLater),
-    #[cfg(feature = "__conformance")]
     (scripts::EXTEND_OR_SET, Action::ExtendOrSet),
 ];
 
@@ -86,7 +84,6 @@ impl ScriptEngine for OwnScripts {
             Action::Acquire => run.acquire(),
             Action::Extend => run.extend(),
             Action::Exchange => run.exchange(argument(2)),
-            #[cfg(feature = "__conformance")]
             Action::ExtendOrSet => run.extend_or_set(),
             Action::Release => run.release(None),
             Action::ReleaseOne => run.release_one(),
@@ -207,7 +204,6 @@ impl<'a> Run<'a, '_> {
         self.set_all()
     }
 
-    #[cfg(feature = "__conformance")]
     fn extend_or_set(&mut self) -> Result<i64, Ended> {
         if self.any_missing()? {
             return self.set_all();

@@ -105,31 +105,31 @@ fn combine(
     })
 }
 
-pub(in super::super) fn zunion(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zunion(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     combine(call, arguments, Operation::Union, false)
 }
 
-pub(in super::super) fn zinter(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zinter(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     combine(call, arguments, Operation::Intersection, false)
 }
 
-pub(in super::super) fn zdiff(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zdiff(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     combine(call, arguments, Operation::Difference, false)
 }
 
-pub(in super::super) fn zunionstore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zunionstore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     combine(call, arguments, Operation::Union, true)
 }
 
-pub(in super::super) fn zinterstore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zinterstore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     combine(call, arguments, Operation::Intersection, true)
 }
 
-pub(in super::super) fn zdiffstore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zdiffstore(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     combine(call, arguments, Operation::Difference, true)
 }
 
-pub(in super::super) fn zintercard(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn zintercard(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     let (inputs, options) = inputs(call, arguments, 1)?;
     let common = inputs[0].keys().filter(|member| inputs.iter().all(|it| it.contains_key(*member)));
     Ok(Reply::count(common.take(parse_limit(options)?).count()))

@@ -27,7 +27,7 @@ fn named<'c>(
     call.group(key, name)?.ok_or_else(|| in_stream::no_key_or_group(key, name, ""))
 }
 
-pub(in super::super) fn xack(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn xack(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     let Some((_, group)) = call.group(arguments[1], arguments[2])? else {
         return Ok(Reply::count(0));
     };
@@ -37,7 +37,7 @@ pub(in super::super) fn xack(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcom
     Ok(Reply::count(ids.len()))
 }
 
-pub(in super::super) fn xpending(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn xpending(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     let (min_idle_ms, words) = match &arguments[3..] {
         [] => {
             call.shape = Shape::EndsWithArray;
@@ -114,7 +114,7 @@ fn number(text: &[u8], name: &str, command: &str) -> Result<i64, Text> {
     parse_integer(text).ok_or_else(|| in_stream::invalid_argument(name, command))
 }
 
-pub(in super::super) fn xclaim(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn xclaim(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     let now_ms = call.server.now_ms();
     let (log, group) = named(call, arguments)?;
     let mut claim = Claim::new("XCLAIM", arguments, now_ms)?;
@@ -141,7 +141,7 @@ pub(in super::super) fn xclaim(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outc
     Ok(Reply::Array(claimed))
 }
 
-pub(in super::super) fn xautoclaim(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn xautoclaim(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     let mut claim = Claim::new("XAUTOCLAIM", arguments, call.server.now_ms())?;
     let start = Id::parse_start(arguments[5])?;
     let (mut words, mut count) = (arguments[6..].iter(), 100);

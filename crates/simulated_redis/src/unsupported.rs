@@ -95,7 +95,8 @@ impl Unsupported {
 impl Server {
     /// Returns the first thing since the last call that the server lacked, in words without values.
     /// Every unknown command counts, since a newer server or a module may have it.
-    pub(in crate::testing) fn take_unsupported(&mut self) -> Option<String> {
+    #[doc(hidden)]
+    pub fn take_unsupported(&mut self) -> Option<String> {
         self.unsupported.first.take()
     }
 

@@ -28,8 +28,8 @@ pub(super) struct Wait {
 }
 
 /// All keys of a primary. As in Redis 7, expiry times are times of day.
-pub(in crate::testing) struct Snapshot {
-    pub(in crate::testing) offset: u64,
+pub struct Snapshot {
+    pub offset: u64,
     keys: Vec<(u8, Vec<u8>, Value, Option<i64>)>,
 }
 
@@ -46,7 +46,8 @@ impl Server {
         self.keys.offset
     }
 
-    pub(in crate::testing) fn snapshot(&self) -> Snapshot {
+    #[doc(hidden)]
+    pub fn snapshot(&self) -> Snapshot {
         let keys = (0..DATABASES).flat_map(|database| {
             let keys = self.keys.iter(database);
             keys.map(move |(name, value, expiry)| (database, name.to_vec(), value.clone(), expiry))
@@ -54,21 +55,24 @@ impl Server {
         Snapshot { offset: self.offset(), keys: keys.collect() }
     }
 
-    pub(in crate::testing) fn load(&mut self, snapshot: Snapshot) {
+    #[doc(hidden)]
+    pub fn load(&mut self, snapshot: Snapshot) {
         (0..DATABASES).for_each(|database| self.keys.clear(database));
         for (database, name, value, expires_ms) in snapshot.keys {
             self.keys.set(database, &name, value, expires_ms);
         }
     }
 
-    pub(in crate::testing) fn become_primary(&mut self) {
+    #[doc(hidden)]
+    pub fn become_primary(&mut self) {
         let was_replica = std::mem::take(&mut self.replication.is_replica);
         self.replication.promotions += u32::from(was_replica);
         self.replication.is_enabled = true;
     }
 
     /// Like Redis, it closes the connections that are blocked.
-    pub(in crate::testing) fn become_replica(&mut self) {
+    #[doc(hidden)]
+    pub fn become_replica(&mut self) {
         self.replication.is_replica = true;
         self.close_blocked();
         let blocked = self.connections.values_mut().filter_map(|it| it.wait.take().map(|_| it.id));
@@ -78,7 +82,8 @@ impl Server {
     }
 
     /// `None` if the replica is disconnected.
-    pub(in crate::testing) fn set_acknowledged(&mut self, replica: usize, offset: Option<u64>) {
+    #[doc(hidden)]
+    pub fn set_acknowledged(&mut self, replica: usize, offset: Option<u64>) {
         match offset {
             Some(offset) => self.replication.acknowledged.insert(replica, offset),
             None => self.replication.acknowledged.remove(&replica),
@@ -101,13 +106,15 @@ impl Server {
     }
 
     /// When the `WAIT` of a connection times out.
-    pub(in crate::testing) fn wait_deadline(&self, id: ConnectionId) -> Option<Duration> {
+    #[doc(hidden)]
+    pub fn wait_deadline(&self, id: ConnectionId) -> Option<Duration> {
         self.clock.time_of(self.connections.get(&id)?.wait?.until_us?)
     }
 
     /// Answers one `WAIT` that is over. The next [`receive`](Self::receive) on its connection runs
     /// the commands behind it.
-    pub(in crate::testing) fn finish_wait(&mut self, now: Duration) -> Option<ConnectionId> {
+    #[doc(hidden)]
+    pub fn finish_wait(&mut self, now: Duration) -> Option<ConnectionId> {
         let now_us = self.clock.now_us(now);
         self.connections.values_mut().filter(|it| it.is_open).find_map(|connection| {
             let confirmed = self.replication.confirmed(connection);

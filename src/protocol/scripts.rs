@@ -8,6 +8,12 @@
 //! Return values: 1 for success; 0 if a key has another value or another type; -1 if a key is
 //! missing and the others have this token.
 
+use alloc::format;
+use alloc::string::String;
+
+/// By default, the channel for the releases of a key is this text and the key.
+pub const CHANNEL_PREFIX: &str = "leasehold:released:";
+
 /// Reads every key, then runs `$then` with `missing` set to whether a key does not exist. Returns 0
 /// instead if a key does not belong to this token.
 macro_rules! if_not_taken {
@@ -30,7 +36,7 @@ end
 }
 
 /// `SET NX PX` for several keys. A key that already has this token counts as free.
-pub(crate) const ACQUIRE: &str = if_not_taken!(
+pub const ACQUIRE: &str = if_not_taken!(
     "\
 for _, key in ipairs(KEYS) do redis.call('SET', key, ARGV[1], 'PX', ARGV[2]) end
 return 1
@@ -38,7 +44,7 @@ return 1
 );
 
 /// `PEXPIRE` if every key has this token.
-pub(crate) const EXTEND: &str = if_not_taken!(
+pub const EXTEND: &str = if_not_taken!(
     "\
 if missing then return -1 end
 for _, key in ipairs(KEYS) do redis.call('PEXPIRE', key, ARGV[2]) end
@@ -47,7 +53,7 @@ return 1
 );
 
 /// Sets every key to a new token, the third argument, if all have this one.
-pub(crate) const EXCHANGE: &str = if_not_taken!(
+pub const EXCHANGE: &str = if_not_taken!(
     "\
 if missing then return -1 end
 for _, key in ipairs(KEYS) do redis.call('SET', key, ARGV[3], 'PX', ARGV[2]) end
@@ -57,8 +63,7 @@ return 1
 
 /// Like [`EXTEND`], but also sets missing keys again. Other libraries extend this way; only the
 /// conformance tests use it, to compare it with the model.
-#[cfg(feature = "__conformance")]
-pub(crate) const EXTEND_OR_SET: &str = if_not_taken!(
+pub const EXTEND_OR_SET: &str = if_not_taken!(
     "\
 for _, key in ipairs(KEYS) do
   if missing then
@@ -103,32 +108,31 @@ return answer
 
 /// `DEL` for each key that has this token. Sent as `EVAL`, not `EVALSHA`: a release that had to be
 /// repeated after a `NOSCRIPT` error could be overtaken by other commands.
-pub(crate) const RELEASE: &str = release!("");
+pub const RELEASE: &str = release!("");
 
 /// [`RELEASE`] for one key. Short, because every release contains the whole script, and the server
 /// computes its SHA-1.
-pub(crate) const RELEASE_ONE: &str = "\
+pub const RELEASE_ONE: &str = "\
 local v=redis.pcall('GET',KEYS[1])
 return v==ARGV[1] and redis.call('DEL',KEYS[1]) or v and (v.err and v or 0) or -1";
 
 /// [`RELEASE`], and publishes each released key to waiting clients. A user without the permission
 /// to publish can still release, hence `pcall`.
-pub(crate) const RELEASE_AND_PUBLISH: &str =
+pub const RELEASE_AND_PUBLISH: &str =
     release!("  redis.pcall('PUBLISH', 'leasehold:released:' .. key, '')\n");
 
 /// [`RELEASE_AND_PUBLISH`] with the prefix of the channels as an argument.
-pub(crate) const RELEASE_AND_PUBLISH_TO: &str =
-    release!("  redis.pcall('PUBLISH', ARGV[2] .. key, '')\n");
+pub const RELEASE_AND_PUBLISH_TO: &str = release!("  redis.pcall('PUBLISH', ARGV[2] .. key, '')\n");
 
 /// [`RELEASE`] during a minimum hold. Unlike [`EXTEND`], it also changes the remaining keys if one is lost.
-pub(crate) const RELEASE_LATER: &str = release!("  redis.call('PEXPIRE', key, ARGV[2])\n", "");
+pub const RELEASE_LATER: &str = release!("  redis.call('PEXPIRE', key, ARGV[2])\n", "");
 
 /// Tells which commands a script may call. Its arguments are two keys, and then each command with the words
 /// that follow its key. It returns an error text for each command, or an empty one.
 ///
 /// Since version 7, a server can be asked about the first key, which leaves no trace. If that does not settle
 /// it, the script calls the command on the second key, which does not exist.
-pub(crate) const PROBE: &str = "\
+pub const PROBE: &str = "\
 local errors = {}
 for at = 3, #ARGV do
   local words = {}
@@ -141,24 +145,24 @@ return errors
 ";
 
 /// The text of a [`marker`] before its name.
-pub(crate) const MARKER: &str = "return redis.REDIS_VERSION and '";
+pub const MARKER: &str = "return redis.REDIS_VERSION and '";
 
 /// A script that only one client loads, so that it recognizes the server process where it may not run
 /// `INFO`: a new process does not have the script.
 ///
 /// Before version 7, Redis writes its scripts to disk and sends them to replicas, so there the script
 /// proves nothing. These versions have no `redis.REDIS_VERSION`, and the script returns nil.
-pub(crate) fn marker(name: &str) -> String {
+pub fn marker(name: &str) -> String {
     format!("{MARKER}{name}'")
 }
 
 #[cfg(test)]
 mod tests {
+    use std::borrow::ToOwned;
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::net::listener::CHANNEL_PREFIX;
-    use crate::protocol::permissions::Feature;
+    use crate::permissions::Feature;
 
     #[test]
     fn the_table_of_commands_has_all_that_the_scripts_call() {

@@ -3,19 +3,21 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use leasehold_protocol::slots::slot;
+
 use super::reply::Text;
 use super::{Server, errors};
-use crate::key::slot;
 
-pub(in crate::testing) fn slot_of(key: &[u8]) -> u16 {
+#[doc(hidden)]
+pub fn slot_of(key: &[u8]) -> u16 {
     slot(&String::from_utf8_lossy(key))
 }
 
 /// Which node owns each hash slot, and which imports it while it is moving.
 #[derive(Clone, Debug, Default)]
-pub(in crate::testing) struct SlotTable {
-    pub(in crate::testing) owners: Vec<usize>,
-    pub(in crate::testing) importers: BTreeMap<u16, usize>,
+pub struct SlotTable {
+    pub owners: Vec<usize>,
+    pub importers: BTreeMap<u16, usize>,
 }
 
 /// The hash slots as one of the servers knows them.
@@ -58,7 +60,8 @@ impl Slots {
 impl Server {
     /// Makes the server a part of a cluster, in which it has the number `node`. The host of node 0 is
     /// `node-0`.
-    pub(in crate::testing) fn join_cluster(&mut self, node: usize, table: SlotTable) {
+    #[doc(hidden)]
+    pub fn join_cluster(&mut self, node: usize, table: SlotTable) {
         let mut first = 0;
         let shards = table.owners.chunk_by(|a, b| a == b).map(|slots| {
             let last = first + slots.len() - 1;
@@ -85,7 +88,8 @@ impl Server {
     }
 
     /// Empty if the server is not part of a cluster.
-    pub(in crate::testing) fn slot_table(&self) -> SlotTable {
+    #[doc(hidden)]
+    pub fn slot_table(&self) -> SlotTable {
         self.slots.as_ref().map(|slots| slots.table.clone()).unwrap_or_default()
     }
 
@@ -96,7 +100,8 @@ impl Server {
     }
 
     /// Takes over some keys from another server.
-    pub(in crate::testing) fn take_keys(
+    #[doc(hidden)]
+    pub fn take_keys(
         &mut self,
         other: &mut Server,
         now: Duration,
@@ -106,11 +111,8 @@ impl Server {
         other.remove_keys(now, is_moved);
     }
 
-    pub(in crate::testing) fn remove_keys(
-        &mut self,
-        now: Duration,
-        is_removed: impl Fn(&[u8]) -> bool,
-    ) {
+    #[doc(hidden)]
+    pub fn remove_keys(&mut self, now: Duration, is_removed: impl Fn(&[u8]) -> bool) {
         let removed = self.keys(now).filter(|key| is_removed(key.name));
         let removed: Vec<_> = removed.map(|key| (key.database, key.name.to_vec())).collect();
         for (database, name) in removed {

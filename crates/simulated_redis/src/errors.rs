@@ -280,7 +280,7 @@ pub(super) mod in_script {
     use super::{Product, Since, Text, Version, constant, error, quoted};
 
     /// Real servers do not name the command. Here the script may be right and the server lacking.
-    pub(in super::super) fn unknown_command(product: Product, name: &[&[u8]]) -> Text {
+    pub(crate) fn unknown_command(product: Product, name: &[&[u8]]) -> Text {
         let start = match product {
             Product::Redis => "ERR Unknown Redis command called from script",
             Product::Valkey => "ERR Unknown command called from script",
@@ -288,7 +288,7 @@ pub(super) mod in_script {
         error(format!("{start} (this simulated server has no '{}')", quoted(&name.join(&b' '))))
     }
 
-    pub(in super::super) fn wrong_arity(product: Product) -> Text {
+    pub(crate) fn wrong_arity(product: Product) -> Text {
         match product {
             Product::Redis => {
                 constant("ERR Wrong number of args calling Redis command from script")
@@ -297,7 +297,7 @@ pub(super) mod in_script {
         }
     }
 
-    pub(in super::super) fn not_allowed(version: Version) -> Text {
+    pub(crate) fn not_allowed(version: Version) -> Text {
         if version.has(Since::VALKEY_9_1) {
             constant("ERR This Valkey command is not allowed from script")
         } else {

@@ -12,7 +12,7 @@ const COUNT_AFTER_BLOCKING: usize = 1_000;
 
 /// One such command.
 #[derive(Debug, Default)]
-pub(in super::super) struct Read {
+pub(crate) struct Read {
     sources: Vec<Source>,
     /// The group and the consumer.
     member: Option<(Vec<u8>, Vec<u8>)>,
@@ -21,7 +21,7 @@ pub(in super::super) struct Read {
     skips_pending: bool,
     may_block: bool,
     /// The last millisecond in which it waits, on the wall clock of the server.
-    pub(in super::super) until_ms: Option<i64>,
+    pub(crate) until_ms: Option<i64>,
 }
 
 /// A stream to read from.
@@ -35,7 +35,7 @@ struct Source {
 }
 
 /// The index of an option. A group, a consumer or a key may have the same name.
-pub(in super::super) fn find_option(arguments: &[&[u8]], option: &str) -> Option<usize> {
+pub(crate) fn find_option(arguments: &[&[u8]], option: &str) -> Option<usize> {
     let mut at = 1;
     loop {
         at += match *arguments.get(at)? {
@@ -119,14 +119,14 @@ impl Read {
     }
 
     /// The read in `arguments`, if it has to wait.
-    pub(in super::super) fn blocked(call: &mut Call<'_>, arguments: &[&[u8]]) -> Option<Read> {
+    pub(crate) fn blocked(call: &mut Call<'_>, arguments: &[&[u8]]) -> Option<Read> {
         let mut read = Read::parse(call, arguments).ok().filter(|read| read.may_block)?;
         read.count.get_or_insert(COUNT_AFTER_BLOCKING);
         (!read.sources.iter().any(|source| read.is_ready(call, source))).then_some(read)
     }
 
     /// The reply to a blocked read; `None` if it goes on waiting.
-    pub(in super::super) fn resume(&mut self, call: &mut Call<'_>) -> Option<Reply> {
+    pub(crate) fn resume(&mut self, call: &mut Call<'_>) -> Option<Reply> {
         call.shape = Shape::Streams;
         for at in 0..self.sources.len() {
             let stream = match call.stream(&self.sources[at].key) {
@@ -196,7 +196,7 @@ impl Read {
 }
 
 /// Runs a read that need not block, or may not: in a transaction or a script.
-pub(in super::super) fn read(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn read(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     call.shape = Shape::Streams;
     let read = Read::parse(call, arguments)?;
     let mut replies = Vec::new();

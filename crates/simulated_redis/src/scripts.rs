@@ -75,7 +75,7 @@ impl ScriptContext<'_> {
     }
 
     /// Notes that the script needs a part of Lua that the engine lacks.
-    #[cfg(feature = "__lua")]
+    #[cfg(feature = "lua")]
     pub(super) fn note_missing(&mut self, missing: &str) {
         self.server.unsupported.refuse(missing, &[]);
     }
@@ -134,8 +134,9 @@ impl ScriptCache {
 
 impl Server {
     /// Lets Lua run all scripts from now on.
-    #[cfg(all(unix, feature = "testing-data"))]
-    pub(in crate::testing) fn run_any_script(&mut self, seed: u64) {
+    #[cfg(feature = "lua")]
+    #[doc(hidden)]
+    pub fn run_any_script(&mut self, seed: u64) {
         self.scripts.engine = Some(Box::new(super::LuaScripts::new(seed)));
     }
 

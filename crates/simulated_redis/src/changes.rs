@@ -49,14 +49,14 @@ pub struct ExecutedCommand {
 
 /// What has happened to the TTL of a key.
 #[derive(Debug)]
-pub(in crate::testing) struct TtlEvent {
-    pub(in crate::testing) database: u8,
-    pub(in crate::testing) key: Vec<u8>,
-    pub(in crate::testing) change: TtlChange,
+pub struct TtlEvent {
+    pub database: u8,
+    pub key: Vec<u8>,
+    pub change: TtlChange,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(in crate::testing) enum TtlChange {
+pub enum TtlChange {
     /// In milliseconds.
     Set(i64),
     /// The key is deleted, or stays for ever.
@@ -104,12 +104,14 @@ impl Server {
     }
 
     /// Records for [`take_ttl_events`](Self::take_ttl_events), until a restart without data.
-    pub(in crate::testing) fn watch_ttls(&mut self) {
+    #[doc(hidden)]
+    pub fn watch_ttls(&mut self) {
         self.keys.ttl_events.get_or_insert_default();
     }
 
     /// Returns what has happened to TTLs since the last call, in order.
-    pub(in crate::testing) fn take_ttl_events(&mut self) -> Vec<TtlEvent> {
+    #[doc(hidden)]
+    pub fn take_ttl_events(&mut self) -> Vec<TtlEvent> {
         let mut events = self.keys.ttl_events.as_mut().map(std::mem::take).unwrap_or_default();
         for event in &mut events {
             if let TtlChange::Set(ms) = &mut event.change {

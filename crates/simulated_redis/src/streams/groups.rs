@@ -88,7 +88,7 @@ fn parse_options(arguments: &[&[u8]]) -> Result<(bool, Option<i64>), Text> {
     }
 }
 
-pub(in super::super) fn create(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn create(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     let (key, name, id) = (arguments[2], arguments[3], arguments[4]);
     let (creates, read) = parse_options(arguments)?;
     let end = call.stream(key)?.map(|stream| stream.log.last);
@@ -103,7 +103,7 @@ pub(in super::super) fn create(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outc
     Ok(Reply::OK)
 }
 
-pub(in super::super) fn set_id(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn set_id(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     let (_, read) = parse_options(arguments)?;
     let (log, group) = named(call, arguments)?;
     group.last = if arguments[4] == b"$" { log.last } else { Id::parse_bound(arguments[4], 0)? };
@@ -112,14 +112,14 @@ pub(in super::super) fn set_id(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outc
     Ok(Reply::OK)
 }
 
-pub(in super::super) fn destroy(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn destroy(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     let stream = call.stream(arguments[2])?.ok_or(in_stream::NO_KEY)?;
     let existed = stream.groups.remove(arguments[3]).is_some();
     call.note_group(existed);
     Ok(Reply::boolean(existed))
 }
 
-pub(in super::super) fn add_consumer(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn add_consumer(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     let now_ms = call.server.now_ms();
     let (_, group) = named(call, arguments)?;
     let is_new = !group.consumers.contains_key(arguments[4]);
@@ -128,7 +128,7 @@ pub(in super::super) fn add_consumer(call: &mut Call<'_>, arguments: &[&[u8]]) -
     Ok(Reply::boolean(is_new))
 }
 
-pub(in super::super) fn remove_consumer(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+pub(crate) fn remove_consumer(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
     let (_, group) = named(call, arguments)?;
     let count = group.pending_of(arguments[4]);
     group.pending.retain(|_, delivery| delivery.consumer != arguments[4]);
