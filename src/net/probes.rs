@@ -33,8 +33,9 @@ pub fn commands_of_scripts() -> impl Iterator<Item = (RedisCommand, &'static [&'
     let needs = needs.into_iter().fold(CommandSet::default(), CommandSet::or);
     needs.without(CommandSet::of(&[RedisCommand::Eval])).iter().map(|command| {
         let arguments: &[&str] = match command {
-            RedisCommand::Set => &[NO_TOKEN, "XX", "PX", "1"],
-            RedisCommand::Pexpire => &["1"],
+            RedisCommand::Set => &[NO_TOKEN, "XX"],
+            // With a valid TTL, whoever reads a log of the server could take the probes for a lock.
+            RedisCommand::Pexpire => &["never"],
             _ => &[],
         };
         (command, arguments)
@@ -109,7 +110,7 @@ impl Probes {
     /// Handles the reply to the oldest request.
     pub(crate) fn handle_reply(&mut self, reply: &Value) {
         let Some(probe) = self.unanswered.pop_front() else { return };
-        let (command, availability) = (probe.command(), availability(reply));
+        let (command, availability) = (probe.command(), availability(probe.command(), reply));
         match (probe, reply) {
             (Probe::Script, _) if availability == Availability::Absent => {
                 let key = self.prefix.probe_key();
@@ -155,7 +156,7 @@ impl Probes {
             }
         }
         if !self.has_script_answered || self.support.way(Feature::AcquireSeveral).is_none() {
-            self.send(Probe::Direct(RedisCommand::Msetex), (1, unused, NO_TOKEN, "XX", "PX", 1));
+            self.send(Probe::Direct(RedisCommand::Msetex), (1, unused, NO_TOKEN, "XX"));
         }
     }
 
@@ -189,18 +190,23 @@ impl Probe {
 
 /// What the reply to a command says about it. Servers check permissions before their own state, so any other
 /// error, such as `OOM` or `MOVED`, shows that the user may run the command.
-fn availability(reply: &Value) -> Availability {
-    match reply {
-        Value::ServerError(error) if error.code() == "NOPERM" && !resp::is_about_key(reply) => {
-            Availability::Forbidden
-        }
-        // Managed servers say in their own words that they lack a command. The extend script fails in that
-        // way too if it may not call `GET`, but then `EVAL` has run.
-        Value::ServerError(error) if error.code() == "ERR" && !resp::is_other_type(error) => {
-            let has_run = availability_in_script(&resp::text(reply)) != Availability::Permitted;
-            if has_run { Availability::Permitted } else { Availability::Absent }
-        }
-        _ => Availability::Permitted,
+fn availability(command: RedisCommand, reply: &Value) -> Availability {
+    let Value::ServerError(error) = reply else { return Availability::Permitted };
+    let text = resp::text(reply);
+    let is_absent = if commands_of_scripts().any(|(basic, _)| basic == command) {
+        text.contains("unknown command")
+    } else {
+        // Managed servers say in their own words that they lack a command. The extend script also fails with
+        // `ERR` if it may not call `GET`, but then `EVAL` has run.
+        let has_script_run = availability_in_script(&text) != Availability::Permitted;
+        error.code() == "ERR" && !has_script_run && !resp::is_other_type(error)
+    };
+    if error.code() == "NOPERM" && !resp::is_about_key(reply) {
+        Availability::Forbidden
+    } else if is_absent {
+        Availability::Absent
+    } else {
+        Availability::Permitted
     }
 }
 
