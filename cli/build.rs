@@ -5,26 +5,41 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs, io};
 
-/// What results depend on. A package has no sibling crates; there, the lock file pins them.
+/// What results depend on, in a checkout.
 const SOURCES: [&str; 11] = [
     "src",
     "expected.json",
-    "Cargo.lock",
     "../Cargo.lock",
-    "../sim/client/src",
+    "../crates/simulated_redis/src",
     "../model/lifecycles",
-    "../model/src",
     "../model/proof/src",
+    "../model/src",
+    "../model/world/src",
+    "../sim/client/src",
     "../sim/src",
     "../src",
-    "../model/world/src",
 ];
 
+/// The same in a package, which has no sibling crates. There, the lock file pins them.
+const PACKAGED_SOURCES: [&str; 3] = ["src", "expected.json", "Cargo.lock"];
+
 fn main() -> io::Result<()> {
+    // Cargo keeps the original manifest under this name when it makes a package.
+    let is_package = Path::new("Cargo.toml.orig").exists();
+    let sources: &[&str] = if is_package { &PACKAGED_SOURCES } else { &SOURCES };
     let mut digest = sha1_smol::Sha1::new();
-    for path in SOURCES.iter().map(Path::new).filter(|path| path.exists()) {
-        println!("cargo::rerun-if-changed={}", path.display());
-        add(path, &mut digest)?;
+    for path in sources.iter().map(Path::new) {
+        // To skip it would let `merge` take different builds for the same.
+        if !is_package && !path.exists() {
+            let path = path.display();
+            return Err(io::Error::other(format!(
+                "{path} is missing; update SOURCES in cli/build.rs"
+            )));
+        }
+        if path.exists() {
+            println!("cargo::rerun-if-changed={}", path.display());
+            add(path, &mut digest)?;
+        }
     }
     println!("cargo::rustc-env=LEASEHOLD_BUILD={}", &digest.digest().to_string()[..12]);
     println!("cargo::rustc-env=LEASEHOLD_COMMIT={}", commit().as_deref().unwrap_or("unknown"));

@@ -2,6 +2,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
 
 fn root() -> PathBuf {
     fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap()
@@ -35,6 +38,40 @@ fn sources(folder: &str) -> Vec<(String, String)> {
         (name, fs::read_to_string(path).unwrap())
     };
     files.into_iter().map(read).collect()
+}
+
+/// How many of the [`FOLDERS`] are layers, from the lowest up. The others stand beside them.
+const LAYERS: usize = 7;
+
+#[test]
+fn each_folder_depends_only_on_those_below_it() {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["metadata", "--no-deps", "--format-version=1"]).current_dir(root());
+    let metadata: Value = serde_json::from_slice(&cargo.output().unwrap().stdout).unwrap();
+    // The state machine is below everything. The library's manifest is in the root.
+    let height = |folder: &Path| {
+        let folder = fs::canonicalize(folder).unwrap();
+        let folder = folder.strip_prefix(root()).unwrap();
+        let top = folder.iter().next().unwrap_or("src".as_ref());
+        let height = FOLDERS.iter().position(|it| *it == top).unwrap_or_else(|| panic!("{top:?}"));
+        (!folder.ends_with("src/protocol")).then_some(height.min(LAYERS))
+    };
+    let mut edges = 0;
+    for package in metadata["packages"].as_array().unwrap() {
+        let folder = Path::new(package["manifest_path"].as_str().unwrap()).parent().unwrap();
+        for dependency in package["dependencies"].as_array().unwrap() {
+            if let Some(path) = dependency["path"].as_str().filter(|_| dependency["kind"] != "dev")
+            {
+                let (user, used) = (&package["name"], &dependency["name"]);
+                assert!(
+                    height(Path::new(path)) <= height(folder),
+                    "{user} must not depend on {used}"
+                );
+                edges += 1;
+            }
+        }
+    }
+    assert!(edges > FOLDERS.len());
 }
 
 /// Expressions, without spaces, with which code would compute a quorum or a validity.
