@@ -2,7 +2,7 @@
 //!
 //! Each property is a function of the transitions of one lease. It is tested with both clock types,
 //! and [`mutants`] tests that the properties detect every [`Mutant`] of the state machine. Proptest
-//! keeps failing cases in `proptest-regressions/` and tries them first from then on.
+//! keeps failing cases in a `.regressions` file beside their source, and tries them first from then on.
 //! `PROPTEST_CASES` sets the number of cases.
 
 use std::vec::Vec;
