@@ -503,7 +503,8 @@ fn split_mix(state: &mut u64) -> u64 {
 
 impl Server {
     /// Copies the keys that `other` stores at `now` and that `is_wanted`, with their expiry.
-    pub(crate) fn copy_keys(
+    #[doc(hidden)]
+    pub fn copy_keys(
         &mut self,
         other: &Server,
         now: Duration,
