@@ -105,6 +105,13 @@ pub(crate) fn shell_word(path: &std::path::Path) -> String {
     if path.to_string_lossy().starts_with('-') { format!("./{word}") } else { word }
 }
 
+/// A command as it can be copied into a shell.
+pub(crate) fn shell_command(command: &[std::ffi::OsString]) -> String {
+    let program = command.iter().take(1).map(|program| shell_word(program.as_ref()));
+    let arguments = command.iter().skip(1).map(shell_argument);
+    program.chain(arguments).collect::<Vec<_>>().join(" ")
+}
+
 /// Like [`shell_word`], for any argument: an option or a script stays as it is.
 pub(crate) fn shell_argument(argument: impl AsRef<std::ffi::OsStr>) -> String {
     let argument = argument.as_ref();

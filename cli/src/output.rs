@@ -1,14 +1,14 @@
 //! Writes the program's files, and destroys nothing.
 //!
 //! Before its work, a command calls [`check_files`] or [`check_folder`] for the paths that the user
-//! has named. Afterwards, it calls [`write()`]. Logs, which grow, begin with [`create_private`].
+//! has named. Afterwards, it calls [`write()`]. Logs, which grow, begin in `leasehold-capture`.
 
 mod kind;
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write};
 #[cfg(unix)]
-use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -180,11 +180,4 @@ fn keep_access(new: &File, old: &Metadata) {
     #[cfg(unix)]
     let _ = fchown(new, Some(old.uid()), Some(old.gid()));
     let _ = new.set_permissions(old.permissions());
-}
-
-/// Creates a file that only the user can read, and its folder. Nothing may have its name yet.
-#[cfg(unix)]
-pub(crate) fn create_private(path: &Path) -> io::Result<File> {
-    fs::create_dir_all(folder_of(path))?;
-    File::options().write(true).create_new(true).mode(0o600).open(path)
 }

@@ -6,7 +6,6 @@ use clap::Subcommand;
 
 use super::{doctor, fake, proxy, run, soak, status, test, validate, worker};
 use crate::exit;
-use crate::servers::job;
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
@@ -31,7 +30,7 @@ pub(crate) enum Command {
     Worker(worker::WorkerArgs),
     /// Execute the command of `run` in this process
     #[command(hide = true)]
-    RunChild(job::child::ChildArgs),
+    RunChild(run::ChildArgs),
     /// Continue a suspended `run` before its lease ends
     #[command(hide = true)]
     RunWaker(run::WakerArgs),
@@ -56,7 +55,7 @@ pub(crate) fn run(command: Command) -> ExitCode {
         Command::Status(args) => status::run(&args),
         Command::Soak(args) => exit::code(soak::run(&args)),
         Command::Worker(args) => exit::code(worker::run(&args)),
-        Command::RunChild(args) => job::child::become_command(&args, run::report_failed_start),
+        Command::RunChild(args) => run::become_command(&args),
         Command::RunWaker(args) => run::wake_parent(&args),
     }
 }

@@ -1,10 +1,8 @@
 //! What the commands for real Redis servers share. Like them, it is behind the cargo feature `servers`:
 //! the other commands compile in half the time without it.
 
-pub(crate) mod command;
 pub(crate) mod connection;
 pub(crate) mod faults;
-pub(crate) mod job;
 pub(crate) mod saved_logs;
 pub(crate) mod shutdown;
 pub(crate) mod worker;
@@ -19,6 +17,29 @@ use crate::exit::Failure;
 impl From<RigError> for Failure {
     fn from(error: RigError) -> Self {
         Failure::Server(error.to_string())
+    }
+}
+
+impl From<leasehold_processes::Error> for Failure {
+    fn from(error: leasehold_processes::Error) -> Self {
+        use leasehold_processes::Error;
+        match error {
+            Error::Unusable(text) => Failure::Argument(text),
+            Error::Command(text) => Failure::Command(text),
+            Error::System(text) => Failure::Server(text),
+            Error::Json(error) => Failure::Json(error),
+        }
+    }
+}
+
+impl From<leasehold_capture::Error> for Failure {
+    fn from(error: leasehold_capture::Error) -> Self {
+        use leasehold_capture::Error;
+        match error {
+            Error::Nodes(text) => Failure::Argument(text),
+            Error::Server(_) | Error::Signals(_) => Failure::Server(error.to_string()),
+            Error::Write { path, error } => Failure::Write { path, error },
+        }
     }
 }
 

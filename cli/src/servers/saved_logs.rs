@@ -1,7 +1,6 @@
 //! The directory of `--save`, for `proxy` and `diagnose`: one log per server.
 
-use std::hash::{BuildHasher, RandomState};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::exit::Failure;
 use crate::layout::shell_word;
@@ -16,19 +15,6 @@ pub(crate) fn check(folder: &Path) -> Result<(), Failure> {
         )));
     }
     check_folder(folder)
-}
-
-/// The log of one of `nodes` servers.
-pub(crate) fn path(folder: &Path, node: usize, nodes: usize) -> PathBuf {
-    // So that a shell lists the files in the order of the nodes.
-    let digits = if nodes > 10 { 2 } else { 1 };
-    folder.join(format!("node{node:0digits$}.log"))
-}
-
-/// For the hashes in all logs of one directory. It is never stored.
-pub(crate) fn salt() -> u128 {
-    let random = || u128::from(RandomState::new().hash_one(0));
-    (random() << 64) | random()
 }
 
 /// The command that reads the logs.

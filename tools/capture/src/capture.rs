@@ -1,41 +1,63 @@
-//! One capture, from the statement of its cost to its observation.
+//! One capture, from the start of its threads to its reading.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use humantime::format_duration;
-use indicatif::HumanBytes;
 use leasehold_history::monitor::{Layout, Reading};
 use leasehold_history::{History, Options};
-use leasehold_world::counted;
 
-use super::control::Control;
-use super::deployment::Deployment;
-use super::guard::Guard;
-use super::queue::Queue;
-use super::recorder::Recorder;
-use super::roster::Roster;
-use super::save::Saver;
-use super::server::Server;
-use super::watcher::{Coverage, Shared, watch};
-use super::{Captured, LiveArgs};
-use crate::commands::diagnose::TRUNCATED;
-use crate::exit::Failure;
-use crate::layout::bar;
-use crate::servers::saved_logs;
+use crate::control::Control;
+use crate::deployment::Deployment;
+use crate::error::Error;
+use crate::queue::Queue;
+use crate::recorder::Recorder;
+use crate::roster::Roster;
+use crate::save::Saver;
+use crate::server::Server;
+use crate::watcher::{Coverage, Shared, watch};
 
-const DEFAULT_DURATION: Duration = Duration::from_secs(60);
+/// How long to capture, and what to keep.
+pub struct Settings<'a> {
+    /// Ctrl-C, SIGTERM and a danger to a server end the capture earlier.
+    pub duration: Duration,
+    /// The folder for one log of lock traffic per server.
+    pub save: Option<&'a Path>,
+    /// Whether those logs have tokens, values and scripts as they are, instead of hashes.
+    pub saves_values: bool,
+    /// The options of the analysis.
+    pub history: Options,
+}
 
-pub(super) fn run(args: &LiveArgs, options: Options) -> Result<Captured, Failure> {
-    args.save.as_deref().map(saved_logs::check).transpose()?;
-    let guard = Guard { risks_eviction: args.risk_eviction };
-    let Deployment { servers, sentinels, cluster, statement, caveats: mut first_caveats } =
-        Deployment::find(args, guard)?;
-    let duration = args.duration.unwrap_or(DEFAULT_DURATION);
-    statement.iter().for_each(|statement| say(statement));
-    state_cost(&servers, duration);
+/// What happens during a capture.
+pub enum Progress<'a> {
+    /// Time has passed. This comes many times a second.
+    Tick,
+    /// The server with this name has become a primary, and is captured too.
+    NewPrimary(&'a str),
+}
 
+/// What a capture has shown.
+pub struct Captured {
+    /// The same as from reading logs. Its warnings are the caveats of the capture.
+    pub reading: Reading,
+    /// A capture cannot be repeated, so it has a reading even if its logs could not be saved.
+    pub saved: Result<(), Error>,
+}
+
+/// Captures the servers and their successors. It takes over Ctrl-C and Ctrl-Z for the rest of the process.
+///
+/// `on_progress` is called on this thread. If it blocks for long, the capture falls behind and ends early.
+pub fn capture(
+    deployment: Deployment,
+    settings: Settings<'_>,
+    mut on_progress: impl FnMut(Progress<'_>),
+) -> Result<Captured, Error> {
+    let Deployment {
+        servers, sentinels, cluster, caveats: mut first_caveats, guard, wording, ..
+    } = deployment;
+    let Settings { duration, save, saves_values, history: options } = settings;
     let names: Vec<String> = servers.iter().map(|server| server.name.clone()).collect();
     let named_keys =
         Vec::from_iter(options.keys.iter().filter(|key| !key.contains(['*', '?'])).cloned());
@@ -43,11 +65,10 @@ pub(super) fn run(args: &LiveArgs, options: Options) -> Result<Captured, Failure
     for (node, server) in servers.iter().enumerate() {
         history.set_clock_offset(node, server.sample.clock_offset(&servers[0].sample));
     }
-    let saver = args.save.as_deref().map(|folder| Saver::create(folder, &names, args.save_values));
+    let saver = save.map(|folder| Saver::create(folder, &names, saves_values, wording.printable));
     let is_one_deployment = cluster.is_some() || (servers.len(), sentinels.len()) == (1, 1);
     let mut recorder = Recorder::new(history, servers.len(), is_one_deployment, saver.transpose()?);
-    let control = Control::start(duration)
-        .map_err(|error| Failure::Server(format!("cannot handle signals: {error}")))?;
+    let control = Control::start(duration).map_err(Error::Signals)?;
     let (control, roster) = (Arc::new(control), Arc::new(Roster::new(&servers, guard)));
     // The verdict does not wait for these threads, which may be waiting for a server that is gone.
     for sentinel in sentinels {
@@ -64,25 +85,22 @@ pub(super) fn run(args: &LiveArgs, options: Options) -> Result<Captured, Failure
         first_nodes: servers.len(),
         named_keys: &named_keys,
     };
-    let (names, coverage) = record(servers, shared, &mut recorder, duration);
+    let (names, coverage) = record(servers, shared, &mut recorder, &mut on_progress);
     let (report, counts, saver) = recorder.finish();
 
     if let Some(refusal) = coverage.iter().find_map(|it| it.refusal.clone()) {
         saver.into_iter().for_each(Saver::discard);
-        return Err(Failure::Server(refusal));
+        return Err(Error::Server(refusal));
     }
     let absences = coverage.iter().filter_map(|coverage| coverage.absence.clone());
     let reasons = control.reason().into_iter().chain(absences).chain(roster.absences());
-    let mut caveats: Vec<_> = reasons.map(|reason| format!("{TRUNCATED}{reason}")).collect();
+    let mut caveats: Vec<_> =
+        reasons.map(|reason| format!("{}{reason}", wording.truncated)).collect();
     caveats.append(&mut first_caveats);
     caveats.extend(roster.caveats());
     caveats.extend(coverage.iter().zip(&names).flat_map(|(it, name)| it.caveats(name)));
     let names = saver.as_ref().map_or(names, Saver::file_names);
     let saved = saver.map_or(Ok(()), |saver| saver.finish(&caveats));
-    if let (Some(folder), Ok(())) = (&args.save, &saved) {
-        let command = saved_logs::diagnose_command(folder);
-        say(&format!("Saved the lock traffic. To read it again: {command}"));
-    }
     Ok(Captured {
         reading: Reading { report, counts, names, warnings: caveats, layout: Layout::default() },
         saved,
@@ -94,12 +112,11 @@ fn record(
     servers: Vec<Server>,
     shared: Shared<'_>,
     recorder: &mut Recorder,
-    duration: Duration,
+    on_progress: &mut dyn FnMut(Progress<'_>),
 ) -> (Vec<String>, Vec<Coverage>) {
     let Shared { control, roster, first_nodes, .. } = shared;
     let first = servers[0].sample.clone();
     let mut queue = Queue::new();
-    let progress = bar(duration.as_secs(), "capturing {bar:10} {pos} of {len} s", false);
     thread::scope(|scope| {
         let mut watchers = Vec::new();
         let mut newcomers = servers;
@@ -109,9 +126,7 @@ fn record(
                 let Some(sender) = queue.add_node(offset) else { break };
                 if node >= first_nodes {
                     recorder.add_node(&server.name, offset);
-                    progress.suspend(|| {
-                        say(&format!("Also capturing the new primary {}.", server.name))
-                    });
+                    on_progress(Progress::NewPrimary(&server.name));
                 }
                 watchers.push((
                     server.name.clone(),
@@ -125,40 +140,12 @@ fn record(
                 break;
             }
             recorder.take_questions().for_each(|(node, question)| roster.ask(node, question));
-            progress.set_position(progress.elapsed().as_secs());
+            on_progress(Progress::Tick);
             newcomers = roster.take_newcomers();
         }
-        progress.finish_and_clear();
         let join = |watcher: thread::ScopedJoinHandle<'_, Coverage>| {
             watcher.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         };
         watchers.into_iter().map(|(name, watcher)| (name, join(watcher))).unzip()
     })
-}
-
-fn state_cost(servers: &[Server], duration: Duration) {
-    let count = counted(servers.len() as u64, "server");
-    say(&format!("Capturing {count} for {}; Ctrl-C ends early.", format_duration(duration)));
-    say(
-        "MONITOR sends every command here. That can double a server's CPU time, and more with large values.",
-    );
-    for Server { name, sample, .. } in servers {
-        let memory = sample.headroom.map_or("no maxmemory".to_owned(), |free| {
-            format!("{} below maxmemory", HumanBytes(free))
-        });
-        say(&format!(
-            "  {name}: {}/s, {}/s, {memory}",
-            counted(sample.commands_per_second, "command"),
-            HumanBytes(sample.bytes_per_second)
-        ));
-    }
-    say(
-        "Unread output can evict locks, so the capture disconnects if it falls behind, and on Ctrl-Z.",
-    );
-    say("It cannot do that after SIGSTOP, or if this machine sleeps or loses its network.");
-}
-
-/// Standard output is for the verdict, which does not depend on whether this can be written.
-fn say(line: &str) {
-    crate::exit::print_notice(line);
 }

@@ -8,9 +8,9 @@ use std::time::Duration;
 use leasehold::conformance::{Link, Target};
 use redis::{Value, cmd, from_redis_value_ref};
 
-use super::control::Control;
-use super::roster::Roster;
-use super::server::{CLUSTER, describe};
+use crate::control::Control;
+use crate::roster::Roster;
+use crate::server::{CLUSTER, describe};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 const SLOTS: usize = 16_384;
@@ -19,7 +19,7 @@ const NAME: &str = "the cluster";
 /// For each slot, the address of its last known owner.
 type Owners = Vec<Option<Arc<str>>>;
 
-pub(super) struct Cluster {
+pub(crate) struct Cluster {
     /// Whom to ask: the first, for as long as it answers. Servers differ for a moment after each change, so
     /// taking turns would make slots seem to move back and forth.
     servers: Vec<Target>,
@@ -39,7 +39,7 @@ struct Change {
 
 impl Cluster {
     /// Asks the first of the `servers` that answers.
-    pub(super) fn find(servers: Vec<Target>) -> Result<Cluster, String> {
+    pub(crate) fn find(servers: Vec<Target>) -> Result<Cluster, String> {
         let owners = vec![None; SLOTS];
         let mut cluster =
             Cluster { servers, link: None, last_reply: Value::Nil, primaries: Vec::new(), owners };
@@ -54,12 +54,12 @@ impl Cluster {
     }
 
     /// The servers that own slots.
-    pub(super) fn primaries(&self) -> &[Target] {
+    pub(crate) fn primaries(&self) -> &[Target] {
         &self.primaries
     }
 
     /// Runs until the end of the capture.
-    pub(super) fn follow(mut self, roster: &Roster, control: &Control) {
+    pub(crate) fn follow(mut self, roster: &Roster, control: &Control) {
         while !control.has_ended() {
             thread::sleep(INTERVAL);
             let change = self.update();

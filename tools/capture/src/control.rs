@@ -9,11 +9,11 @@ use humantime::format_duration;
 use signal_hook::consts::{SIGINT, SIGSTOP, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU};
 use signal_hook::flag;
 
-use super::guard::POLL_INTERVAL;
-use crate::progress::now;
+use crate::guard::POLL_INTERVAL;
+use crate::now;
 
 /// Shared by the threads of all servers.
-pub(super) struct Control {
+pub(crate) struct Control {
     started: Instant,
     duration: Duration,
     /// Why it has ended early.
@@ -26,7 +26,7 @@ pub(super) struct Control {
 
 impl Control {
     /// Takes over Ctrl-C and Ctrl-Z for the rest of the process. A second Ctrl-C ends it at once.
-    pub(super) fn start(duration: Duration) -> io::Result<Control> {
+    pub(crate) fn start(duration: Duration) -> io::Result<Control> {
         let control = Control {
             started: now(),
             duration,
@@ -63,15 +63,15 @@ impl Control {
     }
 
     /// Ctrl-Z waits until the result is dropped.
-    pub(super) fn delay_suspension(&self) -> RwLockReadGuard<'_, ()> {
+    pub(crate) fn delay_suspension(&self) -> RwLockReadGuard<'_, ()> {
         self.monitors.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn is_suspending(&self) -> bool {
+    pub(crate) fn is_suspending(&self) -> bool {
         self.is_suspending.load(SeqCst)
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         if self.is_interrupted.load(SeqCst) {
             self.end_early("it was interrupted");
         }
@@ -79,7 +79,7 @@ impl Control {
     }
 
     /// Ends the capture of all servers. The first reason counts.
-    pub(super) fn end_early(&self, reason: &str) {
+    pub(crate) fn end_early(&self, reason: &str) {
         let seconds = self.started.elapsed().as_secs_f64();
         let planned = format_duration(self.duration);
         self.reason.get_or_init(|| {
@@ -87,7 +87,7 @@ impl Control {
         });
     }
 
-    pub(super) fn reason(&self) -> Option<String> {
+    pub(crate) fn reason(&self) -> Option<String> {
         self.reason.get().cloned()
     }
 }

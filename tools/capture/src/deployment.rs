@@ -1,76 +1,101 @@
 //! Finds the servers with which a capture begins, and those who know of later ones.
 
-use std::time::Duration;
-
 use leasehold::conformance::{Locator, Target};
 use leasehold_history::MAX_NODES;
 use leasehold_world::counted;
 
-use super::LiveArgs;
-use super::cluster::Cluster;
-use super::guard::Guard;
-use super::sentinel::SentinelWatch;
-use super::server::{Problem, Server, describe};
-use crate::exit::Failure;
-use crate::servers::connection::with_shell_remedy;
-use crate::servers::endpoints;
+use crate::Wording;
+use crate::cluster::Cluster;
+use crate::error::Error;
+use crate::guard::Guard;
+use crate::sentinel::SentinelWatch;
+use crate::server::{Problem, Server, describe};
 
-/// A reader that gets no lines takes this long to notice that it must close.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// What the options name.
-#[derive(Default)]
-pub(super) struct Deployment {
+/// The servers with which a capture begins.
+pub struct Deployment {
     /// Each of them can bear a monitor.
-    pub(super) servers: Vec<Server>,
-    pub(super) sentinels: Vec<SentinelWatch>,
-    pub(super) cluster: Option<Cluster>,
-    /// What to tell before the capture.
-    pub(super) statement: Option<String>,
-    pub(super) caveats: Vec<String>,
+    pub(crate) servers: Vec<Server>,
+    pub(crate) sentinels: Vec<SentinelWatch>,
+    pub(crate) cluster: Option<Cluster>,
+    statement: Option<String>,
+    pub(crate) caveats: Vec<String>,
+    pub(crate) guard: Guard,
+    pub(crate) wording: Wording,
+}
+
+/// How busy a server is, and so what a monitor will cost it.
+pub struct Load<'a> {
+    /// Its URL or address, without the password.
+    pub name: &'a str,
+    /// The commands that it executes.
+    pub commands_per_second: u64,
+    /// The input that it receives.
+    pub bytes_per_second: u64,
+    /// Bytes until `maxmemory`, if there is one.
+    pub headroom: Option<u64>,
 }
 
 impl Deployment {
-    pub(super) fn find(args: &LiveArgs, guard: Guard) -> Result<Deployment, Failure> {
-        let endpoints =
-            endpoints(&args.nodes).map_err(|error| Failure::Argument(error.to_string()))?;
-        let builder = args.connection.builder(&endpoints).map_err(Failure::Argument)?;
-        let locators =
-            Locator::all(&builder, args.connection.node_timeout.unwrap_or(REPLY_TIMEOUT))
-                .map_err(|error| Failure::Argument(with_shell_remedy(&error)))?;
-        let mut deployment = Deployment::default();
-        for locator in &locators {
+    /// Connects to the servers, and fails unless each is a primary that can bear a monitor. With `risks_eviction`, a
+    /// server may be at or near its `maxmemory`.
+    pub fn find(
+        locators: &[Locator],
+        risks_eviction: bool,
+        wording: Wording,
+    ) -> Result<Deployment, Error> {
+        let mut deployment = Deployment::empty(Guard { risks_eviction }, wording);
+        for locator in locators {
             let name = locator.name();
-            let targets = locator.locate().map_err(|error| failed(name, &describe(error)))?;
+            let targets =
+                locator.locate().map_err(|error| deployment.failed(name, &describe(error)))?;
             let is_cluster =
                 name.split(':').next().is_some_and(|scheme| scheme.ends_with("+cluster"));
             match &targets[..] {
-                [target] if !is_cluster => {
-                    deployment.add(locator, target, locators.len() == 1, guard)?
-                }
-                _ => deployment = Deployment::of_cluster(name, targets, guard)?,
+                [target] if !is_cluster => deployment.add(locator, target, locators.len() == 1)?,
+                _ => deployment = deployment.of_cluster(name, targets)?,
             }
         }
         Ok(deployment)
     }
 
+    /// A sentence that says so, if more servers will be captured than were named.
+    pub fn statement(&self) -> Option<&str> {
+        self.statement.as_deref()
+    }
+
+    /// The load of each server when it was found.
+    pub fn loads(&self) -> impl ExactSizeIterator<Item = Load<'_>> {
+        self.servers.iter().map(|Server { name, sample, .. }| Load {
+            name,
+            commands_per_second: sample.commands_per_second,
+            bytes_per_second: sample.bytes_per_second,
+            headroom: sample.headroom,
+        })
+    }
+
+    fn empty(guard: Guard, wording: Wording) -> Deployment {
+        Deployment {
+            servers: Vec::new(),
+            sentinels: Vec::new(),
+            cluster: None,
+            statement: None,
+            caveats: Vec::new(),
+            guard,
+            wording,
+        }
+    }
+
     /// Adds the server at an address, or the primary that Sentinels name.
-    fn add(
-        &mut self,
-        locator: &Locator,
-        target: &Target,
-        is_alone: bool,
-        guard: Guard,
-    ) -> Result<(), Failure> {
+    fn add(&mut self, locator: &Locator, target: &Target, is_alone: bool) -> Result<(), Error> {
         let name = locator.name();
-        let server = Server::open(name.to_owned(), target.clone(), guard);
+        let server = Server::open(name.to_owned(), target.clone(), self.guard);
         let is_member = match &server {
             Ok(server) => server.sample.is_in_cluster,
             Err(Problem::Replica { is_in_cluster, .. }) => *is_in_cluster,
             Err(Problem::Connection(_) | Problem::Refusal(_)) => false,
         };
         if is_member && is_alone {
-            match Deployment::of_cluster(name, vec![target.clone()], guard) {
+            match self.of_cluster(name, vec![target.clone()]) {
                 Ok(cluster) => {
                     let shards = counted(cluster.servers.len() as u64, "shard");
                     let statement = format!("{name} belongs to a cluster of {shards}, which is captured whole.");
@@ -87,11 +112,11 @@ impl Deployment {
                 "{name} belongs to a cluster, of which only the named shards were captured; for all, make it the only --node"
             ));
         }
-        let mut server = server.map_err(|problem| failed(name, &problem.to_string()))?;
+        let mut server = server.map_err(|problem| self.failed(name, &problem.to_string()))?;
         if let Some(same) =
             self.servers.iter().find(|other| other.sample.run_id == server.sample.run_id)
         {
-            return Err(Failure::Argument(format!(
+            return Err(Error::Nodes(format!(
                 "{} and {name} are the same server; name it once, which covers all databases",
                 same.name
             )));
@@ -105,26 +130,30 @@ impl Deployment {
     }
 
     /// All shards of the cluster to which the `known` servers belong.
-    fn of_cluster(name: &str, known: Vec<Target>, guard: Guard) -> Result<Deployment, Failure> {
-        let cluster = Cluster::find(known).map_err(|error| failed(name, &error))?;
+    fn of_cluster(&self, name: &str, known: Vec<Target>) -> Result<Deployment, Error> {
+        let cluster = Cluster::find(known).map_err(|error| self.failed(name, &error))?;
         let shards = cluster.primaries().len();
         if shards > MAX_NODES {
-            return Err(Failure::Argument(format!(
+            return Err(Error::Nodes(format!(
                 "{name} has {shards} shards, but the limit is {MAX_NODES}; name the primaries that store your lock \
                  with redis://"
             )));
         }
         let open = |target: &Target| {
             let name = if shards > 1 { target.address() } else { name.to_owned() };
-            let server = Server::open(name.clone(), target.clone(), guard);
-            let server = server.map_err(|problem| failed(&name, &problem.to_string()))?;
+            let server = Server::open(name.clone(), target.clone(), self.guard);
+            let server = server.map_err(|problem| self.failed(&name, &problem.to_string()))?;
             Ok(Server { is_followed: true, ..server })
         };
-        let servers = cluster.primaries().iter().map(open).collect::<Result<_, Failure>>()?;
-        Ok(Deployment { servers, cluster: Some(cluster), ..Deployment::default() })
+        let servers = cluster.primaries().iter().map(open).collect::<Result<_, Error>>()?;
+        Ok(Deployment {
+            servers,
+            cluster: Some(cluster),
+            ..Deployment::empty(self.guard, self.wording)
+        })
     }
-}
 
-fn failed(name: &str, error: &str) -> Failure {
-    Failure::Server(with_shell_remedy(&format!("{name}: {error}")))
+    fn failed(&self, name: &str, error: &str) -> Error {
+        Error::Server((self.wording.with_remedy)(&format!("{name}: {error}")))
+    }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use indicatif::HumanBytes;
 
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The least free memory at the start. Half of it ends the capture.
 const MIN_HEADROOM: u64 = 8 << 20;
@@ -15,22 +15,22 @@ const MAX_BACKLOG: u64 = 32 << 20;
 /// About a second. Counting polls rather than time keeps a stalled server from looking like a slow reader.
 const MAX_UNREAD_POLLS: usize = 50;
 
-pub(super) const WHEN_BEHIND: &str = "capture closer to the server, or when it has less traffic";
+pub(crate) const WHEN_BEHIND: &str = "capture closer to the server, or when it has less traffic";
 
 /// `headroom` is always the memory that is left until `maxmemory`, if the server has such a limit.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Guard {
-    pub(super) risks_eviction: bool,
+pub(crate) struct Guard {
+    pub(crate) risks_eviction: bool,
 }
 
 impl Guard {
     /// Whether a monitor may connect. There must also be room for a second of traffic.
-    pub(super) fn admit(self, headroom: Option<u64>, bytes_per_second: u64) -> Result<(), String> {
+    pub(crate) fn admit(self, headroom: Option<u64>, bytes_per_second: u64) -> Result<(), String> {
         self.require(headroom, MIN_HEADROOM.max(bytes_per_second))
     }
 
     /// Whether a monitor may stay, for which the server keeps `backlog` bytes.
-    pub(super) fn check(
+    pub(crate) fn check(
         self,
         headroom: Option<u64>,
         backlog: u64,

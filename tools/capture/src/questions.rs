@@ -4,22 +4,22 @@ use leasehold::conformance::{Link, Target};
 use leasehold_history::Note;
 use redis::{Value, cmd};
 
-use super::roster::Roster;
-use super::server::{ASKING, PTTL, Problem, SELECT};
+use crate::roster::Roster;
+use crate::server::{ASKING, PTTL, Problem, SELECT};
 
 /// More would delay the poll that they go with.
 const MAX_PER_POLL: usize = 16;
 
 /// A key whose TTL the history wants to know.
-pub(super) struct Question {
-    pub(super) database: u32,
-    pub(super) key: Vec<u8>,
+pub(crate) struct Question {
+    pub(crate) database: u32,
+    pub(crate) key: Vec<u8>,
     /// It is passed on only once, so that two servers cannot send it back and forth.
-    pub(super) is_redirected: bool,
+    pub(crate) is_redirected: bool,
 }
 
 /// The questions on one connection.
-pub(super) struct Questioner<'a> {
+pub(crate) struct Questioner<'a> {
     roster: &'a Roster,
     node: usize,
     target: Target,
@@ -29,11 +29,11 @@ pub(super) struct Questioner<'a> {
     /// Those that have been sent.
     open: Vec<Question>,
     /// The command and the error, if the server has refused one.
-    pub(super) refusal: Option<String>,
+    pub(crate) refusal: Option<String>,
 }
 
 impl<'a> Questioner<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         roster: &'a Roster,
         node: usize,
         target: Target,
@@ -52,7 +52,7 @@ impl<'a> Questioner<'a> {
     }
 
     /// Adds keys in the database of the URL. In a cluster, each primary is asked, and only one of them answers.
-    pub(super) fn ask_next(&self, keys: &[String]) {
+    pub(crate) fn ask_next(&self, keys: &[String]) {
         let Ok(database) = u32::try_from(self.target.database()) else { return };
         for key in keys {
             let question =
@@ -62,7 +62,7 @@ impl<'a> Questioner<'a> {
     }
 
     /// Queues the next questions. Read their [`answers`](Self::answers) before other replies.
-    pub(super) fn ask(&mut self, link: &mut Link) {
+    pub(crate) fn ask(&mut self, link: &mut Link) {
         self.open = self.roster.take_questions(self.node, MAX_PER_POLL);
         if let Some(database) = self.other_database() {
             link.queue(&cmd(SELECT).arg(database).get_packed_command());
@@ -76,7 +76,7 @@ impl<'a> Questioner<'a> {
         }
     }
 
-    pub(super) fn answers(
+    pub(crate) fn answers(
         &mut self,
         mut reply: impl FnMut() -> Result<Value, Problem>,
     ) -> Result<Vec<Note>, Problem> {

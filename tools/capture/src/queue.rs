@@ -8,17 +8,17 @@ use std::time::{Duration, Instant};
 
 use leasehold_history::{Event, Note};
 
-use super::guard::POLL_INTERVAL;
-use crate::progress::now;
+use crate::guard::POLL_INTERVAL;
+use crate::now;
 
-pub(super) const MAX_QUEUED_MIB: usize = 64;
+pub(crate) const MAX_QUEUED_MIB: usize = 64;
 /// How long every message waits, because what a watcher learns may concern lines that are already here.
 const MIN_WAIT: Duration = Duration::from_millis(200);
 /// How long a message waits for earlier ones from a server that is silent.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 
 /// Times are microseconds on the server's clock.
-pub(super) enum Message {
+pub(crate) enum Message {
     Line {
         at: i64,
         line: String,
@@ -60,25 +60,25 @@ impl Message {
 }
 
 /// For the messages of one server.
-pub(super) struct Sender {
+pub(crate) struct Sender {
     node: usize,
     channel: mpsc::Sender<(usize, Message)>,
     bytes: Arc<AtomicUsize>,
 }
 
 impl Sender {
-    pub(super) fn send(&self, message: Message) {
+    pub(crate) fn send(&self, message: Message) {
         self.bytes.fetch_add(message.size(), Relaxed);
         // The queue outlives its senders.
         let _ = self.channel.send((self.node, message));
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.bytes.load(Relaxed) > MAX_QUEUED_MIB << 20
     }
 }
 
-pub(super) struct Queue {
+pub(crate) struct Queue {
     channel: mpsc::Receiver<(usize, Message)>,
     /// For further servers; `None` when there will be none.
     sender: Option<mpsc::Sender<(usize, Message)>>,
@@ -94,25 +94,25 @@ struct Node {
 }
 
 impl Queue {
-    pub(super) fn new() -> Queue {
+    pub(crate) fn new() -> Queue {
         let (sender, channel) = mpsc::channel();
         Queue { channel, sender: Some(sender), bytes: Arc::default(), nodes: Vec::new() }
     }
 
     /// Adds the next node. `None` after [`close`](Self::close).
-    pub(super) fn add_node(&mut self, clock_offset: i64) -> Option<Sender> {
+    pub(crate) fn add_node(&mut self, clock_offset: i64) -> Option<Sender> {
         let channel = self.sender.clone()?;
         self.nodes.push(Node { waiting: VecDeque::new(), clock_offset, is_retired: false });
         Some(Sender { node: self.nodes.len() - 1, channel, bytes: Arc::clone(&self.bytes) })
     }
 
     /// From now on, the queue ends with its last sender.
-    pub(super) fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         self.sender = None;
     }
 
     /// Waits briefly, and passes on the messages whose turn it is. Returns false after the last.
-    pub(super) fn deliver(&mut self, mut handle: impl FnMut(usize, Message)) -> bool {
+    pub(crate) fn deliver(&mut self, mut handle: impl FnMut(usize, Message)) -> bool {
         // Taking batches spares the readers from waking this thread for each line.
         std::thread::sleep(POLL_INTERVAL);
         let now = now();

@@ -6,20 +6,20 @@ use leasehold::NodeError;
 use leasehold::conformance::Link;
 use redis::Value;
 
-use super::control::Control;
-use super::queue::{MAX_QUEUED_MIB, Message, Sender};
-use super::server::OWN_COMMANDS;
+use crate::control::Control;
+use crate::queue::{MAX_QUEUED_MIB, Message, Sender};
+use crate::server::OWN_COMMANDS;
 
 /// What the reading thread shares with the watcher.
 #[derive(Default)]
-pub(super) struct Reader {
+pub(crate) struct Reader {
     read_until: AtomicI64,
     is_closed: AtomicBool,
 }
 
 impl Reader {
     /// Reads until the connection fails or is to be closed.
-    pub(super) fn run(&self, mut link: Link, sender: &Sender, control: &Control) {
+    pub(crate) fn run(&self, mut link: Link, sender: &Sender, control: &Control) {
         while !self.is_closed() {
             let line = match link.reply() {
                 Ok(Value::SimpleString(line)) => line,
@@ -43,16 +43,16 @@ impl Reader {
     }
 
     /// The latest time of a line.
-    pub(super) fn read_until(&self) -> i64 {
+    pub(crate) fn read_until(&self) -> i64 {
         self.read_until.load(SeqCst)
     }
 
     /// Takes effect with the next line or timeout.
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.is_closed.store(true, SeqCst);
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.is_closed.load(SeqCst)
     }
 }

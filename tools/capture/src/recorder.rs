@@ -6,16 +6,16 @@ use std::ops::Range;
 use leasehold_history::monitor::{Item, LineCounts, Parser};
 use leasehold_history::{History, Note, Report, Request};
 
-use super::questions::Question;
-use super::queue::Message;
-use super::save::Saver;
+use crate::questions::Question;
+use crate::queue::Message;
+use crate::save::Saver;
 
 /// In microseconds.
-pub(super) const MIN_STALL: i64 = 50_000;
+pub(crate) const MIN_STALL: i64 = 50_000;
 /// How many silences and delays wait for their counterpart.
 const MAX_PERIODS: usize = 32;
 
-pub(super) struct Recorder {
+pub(crate) struct Recorder {
     output: Output,
     logs: Vec<Log>,
 }
@@ -41,7 +41,7 @@ struct Log {
 }
 
 impl Recorder {
-    pub(super) fn new(
+    pub(crate) fn new(
         history: History,
         nodes: usize,
         decides_alone: bool,
@@ -54,7 +54,7 @@ impl Recorder {
     }
 
     /// Adds a server that has become a primary.
-    pub(super) fn add_node(&mut self, name: &str, clock_offset: i64) {
+    pub(crate) fn add_node(&mut self, name: &str, clock_offset: i64) {
         // The roster admits no more servers than a history takes.
         let Some(node) = self.output.history.add_node() else { return };
         self.output.history.set_clock_offset(node, clock_offset);
@@ -65,13 +65,13 @@ impl Recorder {
     }
 
     /// What the history wants to know, and of which node.
-    pub(super) fn take_questions(&mut self) -> impl Iterator<Item = (usize, Question)> {
+    pub(crate) fn take_questions(&mut self) -> impl Iterator<Item = (usize, Question)> {
         let questions = self.output.history.take_questions().into_iter();
         questions
             .map(|(node, database, key)| (node, Question { database, key, is_redirected: false }))
     }
 
-    pub(super) fn handle(&mut self, node: usize, message: Message) {
+    pub(crate) fn handle(&mut self, node: usize, message: Message) {
         let log = &mut self.logs[node];
         let mut sink = |item: Item<'_>| self.output.add(node, item);
         match message {
@@ -104,7 +104,7 @@ impl Recorder {
         }
     }
 
-    pub(super) fn finish(self) -> (Report, Vec<LineCounts>, Option<Saver>) {
+    pub(crate) fn finish(self) -> (Report, Vec<LineCounts>, Option<Saver>) {
         let counts = self.logs.iter().map(|log| log.parser.counts()).collect();
         (self.output.history.finish(), counts, self.output.saver)
     }

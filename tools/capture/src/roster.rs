@@ -8,10 +8,10 @@ use leasehold::conformance::Target;
 use leasehold_history::MAX_NODES;
 use leasehold_world::counted;
 
-use super::guard::Guard;
-use super::questions::Question;
-use super::server::{Problem, Server};
-use crate::progress::now;
+use crate::guard::Guard;
+use crate::now;
+use crate::questions::Question;
+use crate::server::{Problem, Server};
 
 /// Later ones are only counted.
 const MAX_NAMED_FAILOVERS: usize = 10;
@@ -22,7 +22,7 @@ const MAX_UNANSWERED: Duration = Duration::from_secs(3);
 
 const LATE_START: &str = "the first commands on the new primary may be missing";
 
-pub(super) struct Roster {
+pub(crate) struct Roster {
     started: Instant,
     guard: Guard,
     state: Mutex<State>,
@@ -71,7 +71,7 @@ impl State {
 }
 
 impl Roster {
-    pub(super) fn new(servers: &[Server], guard: Guard) -> Roster {
+    pub(crate) fn new(servers: &[Server], guard: Guard) -> Roster {
         let state =
             State { members: servers.iter().map(Member::new).collect(), ..State::default() };
         Roster { started: now(), guard, state: Mutex::new(state) }
@@ -82,26 +82,26 @@ impl Roster {
     }
 
     /// The server of a node. In Redlock it changes with a failover.
-    pub(super) fn target(&self, node: usize) -> Target {
+    pub(crate) fn target(&self, node: usize) -> Target {
         self.state().members[node].target.clone()
     }
 
-    pub(super) fn has_moved(&self, node: usize, from: &Target) -> bool {
+    pub(crate) fn has_moved(&self, node: usize, from: &Target) -> bool {
         self.state().members[node].target.address() != from.address()
     }
 
-    pub(super) fn is_superseded(&self, node: usize) -> bool {
+    pub(crate) fn is_superseded(&self, node: usize) -> bool {
         self.state().members[node].is_superseded
     }
 
     /// Servers that need a watcher, in the order of their nodes.
-    pub(super) fn take_newcomers(&self) -> Vec<Server> {
+    pub(crate) fn take_newcomers(&self) -> Vec<Server> {
         std::mem::take(&mut self.state().newcomers)
     }
 
     /// The Sentinels of the URL `name` have a new primary. It replaces the server of the node that `moves`, or
     /// else is added. Returns false if it cannot be watched yet.
-    pub(super) fn fail_over(&self, name: &str, primary: &Target, moves: Option<usize>) -> bool {
+    pub(crate) fn fail_over(&self, name: &str, primary: &Target, moves: Option<usize>) -> bool {
         let old = match moves {
             Some(node) => {
                 if !self.has_moved(node, primary) {
@@ -136,7 +136,7 @@ impl Roster {
     }
 
     /// These are all primaries of the cluster.
-    pub(super) fn set_primaries(&self, primaries: &[Target]) {
+    pub(crate) fn set_primaries(&self, primaries: &[Target]) {
         let nodes: Vec<usize> =
             primaries.iter().filter_map(|primary| self.admit(primary)).collect();
         for (node, member) in self.state().members.iter_mut().enumerate() {
@@ -182,7 +182,7 @@ impl Roster {
         server.ok().map(|server| Server { is_followed: true, ..server })
     }
 
-    pub(super) fn note_failover(&self, name: &str, old: &str, new: &str) {
+    pub(crate) fn note_failover(&self, name: &str, old: &str, new: &str) {
         self.describe_failover(name, old, new, LATE_START);
     }
 
@@ -193,12 +193,12 @@ impl Roster {
         self.state().failovers.push(text);
     }
 
-    pub(super) fn note_moved_slots(&self, slots: Vec<usize>) {
+    pub(crate) fn note_moved_slots(&self, slots: Vec<usize>) {
         self.state().moved_slots.extend(slots);
     }
 
     /// Notes whether `name` has answered the question for its primaries.
-    pub(super) fn note_answer(&self, name: &str, has_answered: bool) {
+    pub(crate) fn note_answer(&self, name: &str, has_answered: bool) {
         let mut state = self.state();
         let (last, silence) =
             state.answers.entry(name.to_owned()).or_insert((self.started, Duration::ZERO));
@@ -208,7 +208,7 @@ impl Roster {
         *silence = last.elapsed().max(*silence);
     }
 
-    pub(super) fn ask(&self, node: usize, question: Question) {
+    pub(crate) fn ask(&self, node: usize, question: Question) {
         let questions = &mut self.state().members[node].questions;
         if questions.len() < MAX_QUESTIONS {
             questions.push_back(question);
@@ -216,7 +216,7 @@ impl Roster {
     }
 
     /// Passes a question on to the server at this address, if that is watched.
-    pub(super) fn redirect(&self, address: &str, question: Question) {
+    pub(crate) fn redirect(&self, address: &str, question: Question) {
         let node = self.state().node_at(address);
         if let Some(node) = node {
             self.ask(node, question);
@@ -224,7 +224,7 @@ impl Roster {
     }
 
     /// The oldest questions for a node, as long as they concern one database.
-    pub(super) fn take_questions(&self, node: usize, limit: usize) -> Vec<Question> {
+    pub(crate) fn take_questions(&self, node: usize, limit: usize) -> Vec<Question> {
         let questions = &mut self.state().members[node].questions;
         let database = questions.front().map(|question| question.database);
         let alike =
@@ -234,13 +234,13 @@ impl Roster {
     }
 
     /// Why the capture is not complete.
-    pub(super) fn absences(&self) -> Vec<String> {
+    pub(crate) fn absences(&self) -> Vec<String> {
         let absence =
             |(address, reason)| format!("the new primary {address} was not watched: {reason}");
         self.state().unwatched.iter().map(absence).collect()
     }
 
-    pub(super) fn caveats(&self) -> Vec<String> {
+    pub(crate) fn caveats(&self) -> Vec<String> {
         let State { failovers, moved_slots, answers, .. } = &*self.state();
         let mut caveats: Vec<String> =
             failovers.iter().take(MAX_NAMED_FAILOVERS).cloned().collect();

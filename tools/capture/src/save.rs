@@ -7,16 +7,15 @@ use std::path::{Path, PathBuf};
 use leasehold_history::monitor::eviction_line;
 use leasehold_history::{Event, Note, Redactor, Request, SAVED_CAVEAT, monitor};
 
-use crate::exit::Failure;
-use crate::layout::printable;
-use crate::output::create_private;
-use crate::servers::saved_logs;
+use crate::error::Error;
+use crate::saved_logs;
 
-pub(super) struct Saver {
+pub(crate) struct Saver {
     folder: PathBuf,
     /// The number of servers at the start, which decides the form of all names.
     first_nodes: usize,
     keeps_values: bool,
+    printable: fn(&str) -> String,
     redactor: Redactor,
     logs: Vec<Log>,
 }
@@ -29,15 +28,17 @@ struct Log {
 }
 
 impl Saver {
-    pub(super) fn create(
+    pub(crate) fn create(
         folder: &Path,
         names: &[String],
         keeps_values: bool,
-    ) -> Result<Saver, Failure> {
+        printable: fn(&str) -> String,
+    ) -> Result<Saver, Error> {
         let mut saver = Saver {
             folder: folder.to_owned(),
             first_nodes: names.len(),
             keeps_values,
+            printable,
             redactor: Redactor::new(saved_logs::salt(), keeps_values),
             logs: Vec::new(),
         };
@@ -46,30 +47,32 @@ impl Saver {
             if let Some(Log { path, file: Err(error), .. }) =
                 saver.logs.pop_if(|log| log.file.is_err())
             {
-                return Err(Failure::Write { path, error });
+                return Err(Error::Write { path, error });
             }
         }
         Ok(saver)
     }
 
     /// Begins the log of the next server. An error is kept for [`finish`](Self::finish).
-    pub(super) fn add(&mut self, name: &str) {
+    pub(crate) fn add(&mut self, name: &str) {
         let path = saved_logs::path(&self.folder, self.logs.len(), self.first_nodes);
-        let mut log = Log { file: create_private(&path).map(BufWriter::new), path, lines: 0 };
+        let mut log =
+            Log { file: saved_logs::create_private(&path).map(BufWriter::new), path, lines: 0 };
         let values = if self.keeps_values { "as they are" } else { "hashed" };
-        log.comment(&format!("leasehold 1: lock traffic of {name}, with values {values}"));
+        let title = format!("leasehold 1: lock traffic of {name}, with values {values}");
+        log.write(&format!("# {}\n", (self.printable)(&title)));
         self.logs.push(log);
     }
 
-    pub(super) fn file_names(&self) -> Vec<String> {
+    pub(crate) fn file_names(&self) -> Vec<String> {
         self.logs.iter().map(|log| log.path.display().to_string()).collect()
     }
 
-    pub(super) fn next_line(&self, node: usize) -> u64 {
+    pub(crate) fn next_line(&self, node: usize) -> u64 {
         self.logs[node].lines + 1
     }
 
-    pub(super) fn request(&mut self, node: usize, request: &Request, concerns_lock: bool) {
+    pub(crate) fn request(&mut self, node: usize, request: &Request, concerns_lock: bool) {
         let log = &mut self.logs[node];
         if Note::of(request).is_some() {
             log.write(&monitor::write(request, |_, _, word| word.to_vec()));
@@ -80,7 +83,7 @@ impl Saver {
         }
     }
 
-    pub(super) fn event(&mut self, node: usize, event: Event) {
+    pub(crate) fn event(&mut self, node: usize, event: Event) {
         let log = &mut self.logs[node];
         match event {
             Event::Gap => log.write("...\n"),
@@ -90,19 +93,19 @@ impl Saver {
     }
 
     /// Ends each log with the caveats of the capture.
-    pub(super) fn finish(self, caveats: &[String]) -> Result<(), Failure> {
+    pub(crate) fn finish(self, caveats: &[String]) -> Result<(), Error> {
         self.logs.into_iter().try_for_each(|mut log| {
-            caveats
-                .iter()
-                .for_each(|caveat| log.write(&format!("{SAVED_CAVEAT}{}\n", printable(caveat))));
+            caveats.iter().for_each(|caveat| {
+                log.write(&format!("{SAVED_CAVEAT}{}\n", (self.printable)(caveat)))
+            });
             log.file
                 .and_then(|mut file| file.flush())
-                .map_err(|error| Failure::Write { path: log.path, error })
+                .map_err(|error| Error::Write { path: log.path, error })
         })
     }
 
     /// Removes the logs of a capture that was refused, so that the same command can be tried again.
-    pub(super) fn discard(self) {
+    pub(crate) fn discard(self) {
         for log in self.logs {
             // The refusal is the error to report.
             let _ = fs::remove_file(log.path);
@@ -111,10 +114,6 @@ impl Saver {
 }
 
 impl Log {
-    fn comment(&mut self, text: &str) {
-        self.write(&format!("# {}\n", printable(text)));
-    }
-
     fn write(&mut self, lines: &str) {
         self.lines += lines.lines().count() as u64;
         if let Ok(file) = &mut self.file

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use leasehold::conformance::{Locator, Sentinel, Target};
 
-use super::control::Control;
-use super::roster::Roster;
+use crate::control::Control;
+use crate::roster::Roster;
 
 const INTERVAL: Duration = Duration::from_millis(50);
 /// After a Sentinel or its primary has not answered.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(super) struct SentinelWatch {
+pub(crate) struct SentinelWatch {
     sentinel: Sentinel,
     /// The URL.
     name: String,
@@ -28,7 +28,7 @@ pub(super) struct SentinelWatch {
 
 impl SentinelWatch {
     /// One for each Sentinel of a node, whose server is `primary` now.
-    pub(super) fn all(
+    pub(crate) fn all(
         locator: &Locator,
         primary: &Target,
         moves: Option<usize>,
@@ -45,7 +45,7 @@ impl SentinelWatch {
     }
 
     /// Runs until the end of the capture.
-    pub(super) fn follow(mut self, roster: &Roster, control: &Control) {
+    pub(crate) fn follow(mut self, roster: &Roster, control: &Control) {
         while !control.has_ended() {
             let answer = self.sentinel.primary();
             roster.note_answer(&self.name, answer.is_ok());

@@ -6,18 +6,18 @@ use leasehold::NodeError;
 use leasehold::conformance::{Link, Target};
 use redis::{InfoDict, Value, cmd, from_redis_value};
 
-use super::guard::Guard;
-use crate::progress::now;
+use crate::guard::Guard;
+use crate::now;
 
 /// `MONITOR` keeps the spelling, which tells our commands from those of others. The address would not: all
 /// clients of a Unix socket have the same.
-pub(super) const OWN_COMMANDS: [&str; 6] = [INFO, CLIENT, CLUSTER, SELECT, ASKING, PTTL];
-pub(super) const INFO: &str = "iNfO";
-pub(super) const CLIENT: &str = "cLiEnT";
-pub(super) const CLUSTER: &str = "cLuStEr";
-pub(super) const SELECT: &str = "sElEcT";
-pub(super) const ASKING: &str = "aSkInG";
-pub(super) const PTTL: &str = "pTtL";
+pub(crate) const OWN_COMMANDS: [&str; 6] = [INFO, CLIENT, CLUSTER, SELECT, ASKING, PTTL];
+pub(crate) const INFO: &str = "iNfO";
+pub(crate) const CLIENT: &str = "cLiEnT";
+pub(crate) const CLUSTER: &str = "cLuStEr";
+pub(crate) const SELECT: &str = "sElEcT";
+pub(crate) const ASKING: &str = "aSkInG";
+pub(crate) const PTTL: &str = "pTtL";
 
 /// Smaller differences between clocks are not corrected, as between files.
 const MIN_CLOCK_OFFSET: i64 = 20_000;
@@ -26,20 +26,20 @@ const WITHOUT_MONITOR: &str = "If a provider forbids MONITOR, record with `lease
      find the failures of your program with `leasehold test -- COMMAND`.";
 
 /// A server that stores locks.
-pub(super) struct Server {
+pub(crate) struct Server {
     /// Without the password.
-    pub(super) name: String,
-    pub(super) guard: Guard,
+    pub(crate) name: String,
+    pub(crate) guard: Guard,
     /// The latest.
-    pub(super) sample: Sample,
-    pub(super) target: Target,
+    pub(crate) sample: Sample,
+    pub(crate) target: Target,
     /// Whether Sentinels or a cluster tell of its successor.
-    pub(super) is_followed: bool,
+    pub(crate) is_followed: bool,
 }
 
 /// Why a server is not watched.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Problem {
+pub(crate) enum Problem {
     #[error("it is a replica, which sees no failed commands; name its primary")]
     Replica { primary_port: u16, is_in_cluster: bool },
     /// It may be gone.
@@ -62,28 +62,28 @@ impl From<NodeError> for Problem {
 
 /// An answer to `INFO`.
 #[derive(Clone, Debug)]
-pub(super) struct Sample {
-    pub(super) asked: Instant,
-    pub(super) round_trip: Duration,
+pub(crate) struct Sample {
+    pub(crate) asked: Instant,
+    pub(crate) round_trip: Duration,
     /// Microseconds on the server's clock.
-    pub(super) at: i64,
-    pub(super) run_id: String,
-    pub(super) is_in_cluster: bool,
-    pub(super) evicted_keys: u64,
+    pub(crate) at: i64,
+    pub(crate) run_id: String,
+    pub(crate) is_in_cluster: bool,
+    pub(crate) evicted_keys: u64,
     /// Bytes until `maxmemory`, if there is one.
-    pub(super) headroom: Option<u64>,
-    pub(super) commands_per_second: u64,
-    pub(super) bytes_per_second: u64,
+    pub(crate) headroom: Option<u64>,
+    pub(crate) commands_per_second: u64,
+    pub(crate) bytes_per_second: u64,
 }
 
 /// The connections to a server that has accepted `MONITOR`.
-pub(super) struct Links {
-    pub(super) monitor: Link,
-    pub(super) polls: Link,
+pub(crate) struct Links {
+    pub(crate) monitor: Link,
+    pub(crate) polls: Link,
     /// The client id of the monitor, if the server tells it.
-    pub(super) id: Option<u64>,
+    pub(crate) id: Option<u64>,
     /// From just before `MONITOR`.
-    pub(super) sample: Sample,
+    pub(crate) sample: Sample,
 }
 
 fn open(target: &Target, guard: Guard) -> Result<(Link, Sample), Problem> {
@@ -94,7 +94,7 @@ fn open(target: &Target, guard: Guard) -> Result<(Link, Sample), Problem> {
     Ok((link, sample))
 }
 
-pub(super) fn describe(error: NodeError) -> String {
+pub(crate) fn describe(error: NodeError) -> String {
     if let NodeError::Silent(timeout) = error {
         format!("no answer within {timeout:?}")
     } else {
@@ -104,12 +104,12 @@ pub(super) fn describe(error: NodeError) -> String {
 
 impl Server {
     /// Fails unless the server is a primary that can bear a monitor.
-    pub(super) fn open(name: String, target: Target, guard: Guard) -> Result<Server, Problem> {
+    pub(crate) fn open(name: String, target: Target, guard: Guard) -> Result<Server, Problem> {
         let (_, sample) = open(&target, guard)?;
         Ok(Server { name, guard, sample, target, is_followed: false })
     }
 
-    pub(super) fn start_monitor(&self) -> Result<Links, Problem> {
+    pub(crate) fn start_monitor(&self) -> Result<Links, Problem> {
         let (polls, first) = open(&self.target, self.guard)?;
         let (mut monitor, sample) = open(&self.target, self.guard)?;
         if first.run_id != sample.run_id {
@@ -139,7 +139,7 @@ impl Server {
 
 impl Sample {
     /// Fails unless the server is a primary that tells all that the guard needs.
-    pub(super) fn read(reply: Value, asked: Instant) -> Result<Sample, Problem> {
+    pub(crate) fn read(reply: Value, asked: Instant) -> Result<Sample, Problem> {
         let round_trip = asked.elapsed();
         let refusal = |text: &str| Problem::Refusal(text.to_owned());
         if let Value::ServerError(error) = &reply {
@@ -190,12 +190,12 @@ impl Sample {
 
     /// How much longer this has waited for the server than the sample `before`. The round trip alone also
     /// grows if this process is late, and the lateness alone if a clock jumps.
-    pub(super) fn delay(&self, before: &Sample) -> i64 {
+    pub(crate) fn delay(&self, before: &Sample) -> i64 {
         self.lateness(before).min(self.round_trip.as_micros() as i64)
     }
 
     /// How far this clock is ahead of that of the `first` server; 0 unless they clearly differ.
-    pub(super) fn clock_offset(&self, first: &Sample) -> i64 {
+    pub(crate) fn clock_offset(&self, first: &Sample) -> i64 {
         let uncertainty = self.round_trip.max(first.round_trip).as_micros() as i64;
         let offset = self.lateness(first);
         if offset.abs() > MIN_CLOCK_OFFSET + uncertainty { offset } else { 0 }

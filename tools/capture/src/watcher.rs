@@ -10,15 +10,15 @@ use leasehold_history::Event;
 use leasehold_world::counted;
 use redis::{Cmd, Value, cmd, from_redis_value};
 
-use super::control::Control;
-use super::guard::POLL_INTERVAL;
-use super::questions::Questioner;
-use super::queue::{Message, Sender};
-use super::reader::Reader;
-use super::recorder::MIN_STALL;
-use super::roster::Roster;
-use super::server::{CLIENT, INFO, Links, Problem, Sample, Server};
-use crate::progress::now;
+use crate::control::Control;
+use crate::guard::POLL_INTERVAL;
+use crate::now;
+use crate::questions::Questioner;
+use crate::queue::{Message, Sender};
+use crate::reader::Reader;
+use crate::recorder::MIN_STALL;
+use crate::roster::Roster;
+use crate::server::{CLIENT, INFO, Links, Problem, Sample, Server};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A server that is silent for longer counts as gone rather than stalled.
@@ -26,11 +26,11 @@ const MAX_STALL: Duration = Duration::from_secs(30);
 
 /// How well a server was watched, and what happened to it.
 #[derive(Default)]
-pub(super) struct Coverage {
+pub(crate) struct Coverage {
     /// Why its capture never began.
-    pub(super) refusal: Option<String>,
+    pub(crate) refusal: Option<String>,
     /// Why it was not watched at the end.
-    pub(super) absence: Option<String>,
+    pub(crate) absence: Option<String>,
     restarts: u64,
     /// Without a restart.
     gaps: u64,
@@ -45,7 +45,7 @@ pub(super) struct Coverage {
 }
 
 impl Coverage {
-    pub(super) fn caveats(&self, name: &str) -> Vec<String> {
+    pub(crate) fn caveats(&self, name: &str) -> Vec<String> {
         let caveats = [
             (
                 self.restarts > 0,
@@ -83,13 +83,13 @@ impl Coverage {
 
 /// What all watchers share.
 #[derive(Clone, Copy)]
-pub(super) struct Shared<'a> {
-    pub(super) control: &'a Control,
-    pub(super) roster: &'a Roster,
+pub(crate) struct Shared<'a> {
+    pub(crate) control: &'a Control,
+    pub(crate) roster: &'a Roster,
     /// How many servers there are at the start. If one of those refuses a monitor, nothing is captured.
-    pub(super) first_nodes: usize,
+    pub(crate) first_nodes: usize,
     /// The keys that `--key` names without a wildcard. They are read at the start and at the end.
-    pub(super) named_keys: &'a [String],
+    pub(crate) named_keys: &'a [String],
 }
 
 struct Watcher<'a> {
@@ -103,7 +103,7 @@ struct Watcher<'a> {
 }
 
 /// Captures the server of a node until the end, or for as long as it is a primary after a failover.
-pub(super) fn watch(node: usize, server: Server, sender: &Sender, shared: Shared<'_>) -> Coverage {
+pub(crate) fn watch(node: usize, server: Server, sender: &Sender, shared: Shared<'_>) -> Coverage {
     let Shared { control, roster, first_nodes, named_keys } = shared;
     let name = server.name.clone();
     let mut watcher = Watcher {

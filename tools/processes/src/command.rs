@@ -3,16 +3,14 @@
 use std::ffi::OsString;
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::Signal;
 use tokio::time::sleep;
 
-use crate::exit::Failure;
-use crate::layout::{shell_argument, shell_word};
-use crate::servers::job::Job;
+use crate::error::Error;
+use crate::job::Job;
 
 const POLL: Duration = Duration::from_millis(10);
 /// How long processes get to end after SIGKILL.
@@ -20,7 +18,7 @@ const AFTER_KILL: Duration = Duration::from_secs(4);
 
 /// Starts the command with the addresses of the servers in its environment. `prepare` sets its streams.
 /// The addresses also tell which orphans are its own, unless there is another `mark`.
-pub(crate) fn start(
+pub fn start(
     command: &[OsString],
     servers: &[SocketAddr],
     mark: Option<String>,
@@ -44,7 +42,7 @@ pub(crate) fn start(
 
 /// Ends the command and all that it has started: by SIGTERM, and after `grace` by SIGKILL. Returns
 /// whether they are gone.
-pub(crate) async fn stop(job: &mut Job, grace: Duration) -> bool {
+pub async fn stop(job: &mut Job, grace: Duration) -> bool {
     if job.is_running() {
         job.send(Signal::TERM);
     }
@@ -60,7 +58,7 @@ pub(crate) async fn stop(job: &mut Job, grace: Duration) -> bool {
 }
 
 /// For a command that has sent no request: fails if its exit code says that it never ran.
-pub(crate) fn check_executed(command: &[OsString], exit_code: Option<i32>) -> Result<(), Failure> {
+pub fn check_executed(command: &[OsString], exit_code: Option<i32>) -> Result<(), Error> {
     // These are the codes of a shell, and of the process that executes the command.
     let reason = match exit_code {
         Some(126) => "is not executable",
@@ -70,14 +68,8 @@ pub(crate) fn check_executed(command: &[OsString], exit_code: Option<i32>) -> Re
     Err(cannot_execute(command, &format!("it or a program that it needs {reason}")))
 }
 
-pub(crate) fn cannot_execute(command: &[OsString], reason: &str) -> Failure {
+/// The error for a command that could not be started. `command` must not be empty.
+pub fn cannot_execute(command: &[OsString], reason: &str) -> Error {
     let program = command[0].to_string_lossy();
-    Failure::Argument(format!("cannot run {program}: {reason}; check the command after --"))
-}
-
-/// The command as it can be copied into a shell.
-pub(crate) fn for_shell(command: &[OsString]) -> String {
-    let program = command.iter().take(1).map(|program| shell_word(Path::new(program)));
-    let arguments = command.iter().skip(1).map(shell_argument);
-    program.chain(arguments).collect::<Vec<_>>().join(" ")
+    Error::Unusable(format!("cannot run {program}: {reason}; check the command after --"))
 }

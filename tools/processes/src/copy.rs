@@ -15,23 +15,22 @@ use tokio::sync::mpsc::{Sender, UnboundedSender};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, timeout};
 
-use super::environment::{COPIES, Environment, Launch};
-use super::load::{self, Load};
-use super::terminal::Terminal;
-use super::termination::Termination;
-use super::worker::system;
-use crate::exit::Failure;
-use crate::servers::command;
-use crate::servers::job::Job;
+use crate::command;
+use crate::environment::{COPIES, Environment, Launch};
+use crate::error::{Error, system};
+use crate::job::Job;
+use crate::load::{self, Load};
+use crate::terminal::Terminal;
+use crate::termination::Termination;
 
 /// A program that uses no CPU for this long has started, even if it takes its lock later.
 const IDLE: Duration = Duration::from_millis(200);
 /// How often the processes behind a launcher are looked at after SIGTERM.
 const POLL: Duration = Duration::from_millis(20);
 
-pub(super) struct CopyProcess {
+pub(crate) struct CopyProcess {
     /// Once it has been started.
-    pub(super) job: Option<Job>,
+    pub(crate) job: Option<Job>,
     status: Option<ExitStatus>,
     number: usize,
     command: Vec<OsString>,
@@ -46,20 +45,20 @@ pub(super) struct CopyProcess {
 }
 
 /// A step of `--crash` that concerns the web server or worker.
-pub(super) enum Crash {
+pub(crate) enum Crash {
     Kill,
     /// Start the server or worker again, and tell the sender when it is ready.
     Recover(oneshot::Sender<()>),
 }
 
 impl CopyProcess {
-    pub(super) fn new(
+    pub(crate) fn new(
         number: usize,
         command: Vec<OsString>,
         environment: Rc<Environment>,
         order: &Order,
         crashes: UnboundedSender<Crash>,
-    ) -> Result<CopyProcess, Failure> {
+    ) -> Result<CopyProcess, Error> {
         let terminal = Rc::new(
             Terminal::open(environment.inquiry.clone())
                 .map_err(system("opening a pseudo-terminal"))?,
@@ -83,7 +82,7 @@ impl CopyProcess {
         })
     }
 
-    pub(super) fn start(&mut self, handle: &CopyHandle) -> Result<(), Failure> {
+    pub(crate) fn start(&mut self, handle: &CopyHandle) -> Result<(), Error> {
         let launch = Launch {
             name: COPIES[self.number],
             command: &self.command,
@@ -100,12 +99,12 @@ impl CopyProcess {
     }
 
     /// As a shell reports it.
-    pub(super) fn exit_code(&self) -> Option<i32> {
+    pub(crate) fn exit_code(&self) -> Option<i32> {
         self.status?.code().or(self.status?.signal().map(|signal| 128 + signal))
     }
 
     /// After its run. Returns whether its command has succeeded within `limit`, or was never started.
-    pub(super) async fn succeeds(&mut self, limit: Duration) -> bool {
+    pub(crate) async fn succeeds(&mut self, limit: Duration) -> bool {
         let Some(job) = &mut self.job else { return true };
         timeout(limit, job.command_ended()).await.is_ok_and(|status| status.success())
     }
@@ -116,7 +115,7 @@ impl CopyProcess {
 
     /// Returns when the run ends. Drops `starting` once the start-up no longer needs a core: at the first request,
     /// or with `may_idle` also when the processes rest.
-    pub(super) async fn attend(
+    pub(crate) async fn attend(
         mut self,
         mut handle: CopyHandle,
         starting: Sender<()>,

@@ -10,23 +10,22 @@ use leasehold_adversary::{CopyHandle, Endpoints};
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 
-use super::environment::{Environment, Launch, shell};
-use super::hooks::{Commands, TAIL, ending, failure};
-use super::load::{self, Load};
-use super::terminal::Terminal;
-use super::worker::system;
-use crate::exit::Failure;
-use crate::servers::job::Job;
+use crate::environment::{Environment, Launch, shell};
+use crate::error::{Error, system};
+use crate::hooks::{Commands, TAIL, ending, failure};
+use crate::job::Job;
+use crate::load::{self, Load};
+use crate::terminal::Terminal;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Server,
     Worker,
 }
 
 impl Kind {
     /// The name of its log.
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Kind::Server => "server",
             Kind::Worker => "worker",
@@ -61,11 +60,11 @@ impl Kind {
     }
 }
 
-pub(super) struct Daemon {
-    pub(super) kind: Kind,
+pub(crate) struct Daemon {
+    pub(crate) kind: Kind,
     /// The number of its instance, from 0.
-    pub(super) instance: usize,
-    pub(super) job: Job,
+    pub(crate) instance: usize,
+    pub(crate) job: Job,
     load: Load,
     output: Rc<RefCell<Output>>,
     terminal: Rc<Terminal>,
@@ -83,12 +82,12 @@ struct Output {
 }
 
 impl Daemon {
-    pub(super) fn start(
+    pub(crate) fn start(
         (kind, instance): (Kind, usize),
         line: &str,
         environment: &Environment,
         endpoints: &Endpoints,
-    ) -> Result<Daemon, Failure> {
+    ) -> Result<Daemon, Error> {
         let terminal = Rc::new(
             Terminal::open(environment.inquiry.clone())
                 .map_err(system("opening a pseudo-terminal"))?,
@@ -108,11 +107,11 @@ impl Daemon {
     }
 
     /// Waits until it `is_ready`, which may also return what stands in the way. Returns how long that has taken.
-    pub(super) async fn await_start(
+    pub(crate) async fn await_start(
         &mut self,
         commands: &Commands,
         is_ready: impl AsyncFn(&Job) -> Result<bool, String>,
-    ) -> Result<Duration, Failure> {
+    ) -> Result<Duration, Error> {
         let began = leasehold_rig::now();
         // Time without a sign that it is still starting.
         let mut idle = Duration::ZERO;
@@ -135,7 +134,7 @@ impl Daemon {
         }
     }
 
-    pub(super) async fn check_running(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn check_running(&mut self) -> Result<(), Error> {
         if self.job.is_running() {
             return Ok(());
         }
@@ -146,23 +145,23 @@ impl Daemon {
     }
 
     /// An error that quotes the end of its output.
-    pub(super) fn failure(&self, text: &str) -> Failure {
+    pub(crate) fn failure(&self, text: &str) -> Error {
         failure(text, &self.output.borrow().tail)
     }
 
     /// See [`Load::busy_time`].
-    pub(super) fn busy_time(&mut self) -> Duration {
+    pub(crate) fn busy_time(&mut self) -> Duration {
         self.load.busy_time(&self.job)
     }
 
     /// Tells the run how busy it has been since the last call.
-    pub(super) fn report_load(&mut self) {
+    pub(crate) fn report_load(&mut self) {
         let time = self.busy_time();
         self.output.borrow().run.iter().for_each(|(handle, _)| handle.was_busy(time));
     }
 
     /// From now on, its output and its load belong to this run, or to none.
-    pub(super) fn report_to(&mut self, run: Option<(CopyHandle, File)>) {
+    pub(crate) fn report_to(&mut self, run: Option<(CopyHandle, File)>) {
         self.load = Load::default();
         self.reader = run.as_ref().map(|(handle, _)| {
             let (terminal, output) = (Rc::clone(&self.terminal), Rc::clone(&self.output));

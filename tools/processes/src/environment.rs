@@ -14,19 +14,19 @@ use std::rc::Rc;
 use leasehold_adversary::{Endpoints, Harness, MAX_SCHEDULED_COPIES};
 use tempfile::TempDir;
 
-use super::hooks::Commands;
-use super::origins::Inquiry;
-use super::variables::{SPRING, expand, is_spring};
-use super::via::{self, Via};
-use crate::servers::command;
-use crate::servers::job::Job;
+use crate::command;
+use crate::hooks::Commands;
+use crate::job::Job;
+use crate::origins::Inquiry;
+use crate::variables::{SPRING, expand, is_spring};
+use crate::via::{self, Via};
 
 /// The copies, in the names of their logs.
-pub(super) const COPIES: [&str; MAX_SCHEDULED_COPIES] = ["A", "B", "C", "D"];
+pub(crate) const COPIES: [&str; MAX_SCHEDULED_COPIES] = ["A", "B", "C", "D"];
 /// Tells whose a process is, where the address of its proxy cannot.
 const OWNER: &str = "LEASEHOLD_OWNER";
 
-pub(super) struct Environment {
+pub(crate) struct Environment {
     /// A program that is killed cannot remove its temporary files, so they are in here too.
     folder: TempDir,
     harness: Harness,
@@ -38,23 +38,23 @@ pub(super) struct Environment {
     ports: RefCell<BTreeMap<usize, u16>>,
     has_web_server: bool,
     /// In a run that looks for the origins of requests.
-    pub(super) inquiry: Option<Rc<Inquiry>>,
+    pub(crate) inquiry: Option<Rc<Inquiry>>,
 }
 
 /// One command to start.
-pub(super) struct Launch<'a> {
+pub(crate) struct Launch<'a> {
     /// Differs between the commands of a run.
-    pub(super) name: &'a str,
-    pub(super) command: &'a [OsString],
+    pub(crate) name: &'a str,
+    pub(crate) command: &'a [OsString],
     /// The number of the web server whose port it gets.
-    pub(super) instance: usize,
-    pub(super) endpoints: &'a Endpoints,
-    pub(super) output: &'a File,
+    pub(crate) instance: usize,
+    pub(crate) endpoints: &'a Endpoints,
+    pub(crate) output: &'a File,
     /// For `--verify`: the exit codes of the copies.
-    pub(super) exits: Option<&'a str>,
+    pub(crate) exits: Option<&'a str>,
 }
 
-pub(super) fn shell(line: &str) -> Vec<OsString> {
+pub(crate) fn shell(line: &str) -> Vec<OsString> {
     ["sh", "-c", line].map(OsString::from).to_vec()
 }
 
@@ -63,7 +63,7 @@ fn free_port() -> io::Result<u16> {
 }
 
 impl Environment {
-    pub(super) fn new(harness: &Harness, commands: &Commands) -> io::Result<Environment> {
+    pub(crate) fn new(harness: &Harness, commands: &Commands) -> io::Result<Environment> {
         let folder = tempfile::Builder::new().prefix("leasehold-").tempdir()?;
         let inherited = via::inherited();
         let via = harness.via.iter().map(|name| Via::find(name, &inherited));
@@ -83,7 +83,7 @@ impl Environment {
     }
 
     /// The `$LEASEHOLD_PORT` of an instance. It is chosen only when it is needed, or another program might take it.
-    pub(super) fn port(&self, instance: usize) -> io::Result<u16> {
+    pub(crate) fn port(&self, instance: usize) -> io::Result<u16> {
         match self.ports.borrow_mut().entry(instance) {
             _ if !self.has_web_server => free_port(),
             Entry::Occupied(known) => Ok(*known.get()),
@@ -92,7 +92,7 @@ impl Environment {
     }
 
     /// Gives up the port of an instance that has ended.
-    pub(super) fn forget_port(&self, instance: usize) {
+    pub(crate) fn forget_port(&self, instance: usize) {
         self.ports.borrow_mut().remove(&instance);
     }
 
@@ -101,19 +101,19 @@ impl Environment {
     }
 
     /// Empties the shared folder and the logs.
-    pub(super) fn clear(&self) -> io::Result<()> {
+    pub(crate) fn clear(&self) -> io::Result<()> {
         empty(&self.path("state"))?;
         empty(&self.path("logs"))?;
         (0..self.harness.copies()).try_for_each(|copy| self.log_of(copy).map(drop))
     }
 
     /// The file in which `--verify` finds the output of a copy.
-    pub(super) fn log_of(&self, copy: usize) -> io::Result<File> {
+    pub(crate) fn log_of(&self, copy: usize) -> io::Result<File> {
         File::create(self.path("logs").join(COPIES[copy]).with_extension("out"))
     }
 
     /// The file in which `--verify` finds the output of all web servers, or of all workers.
-    pub(super) fn log_of_daemon(&self, name: &str) -> io::Result<File> {
+    pub(crate) fn log_of_daemon(&self, name: &str) -> io::Result<File> {
         File::options()
             .create(true)
             .append(true)
@@ -149,7 +149,7 @@ impl Environment {
         command.envs(Vec::from_iter(expanded));
     }
 
-    pub(super) fn start(&self, launch: &Launch<'_>) -> io::Result<Job> {
+    pub(crate) fn start(&self, launch: &Launch<'_>) -> io::Result<Job> {
         let Launch { name, endpoints, output, .. } = launch;
         let port = self.port(launch.instance)?;
         fs::create_dir_all(self.path(name))?;

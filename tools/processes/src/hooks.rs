@@ -8,47 +8,51 @@ use leasehold_virtual_time::RealSpeed;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
-use super::environment::{Environment, Launch, shell};
-use super::worker::system;
-use crate::exit::Failure;
-use crate::servers::job::Job;
+use crate::environment::{Environment, Launch, shell};
+use crate::error::{Error, system};
+use crate::job::Job;
 
 /// So many bytes from the end of an output are kept.
-pub(super) const TAIL: usize = 16 << 10;
+pub(crate) const TAIL: usize = 16 << 10;
 /// So many of its lines are quoted in an error, and in a finding.
 const LINES_IN_ERROR: usize = 8;
 const LINES_IN_FINDING: usize = 3;
 
-/// The shell lines of the options with these names.
+/// The user's shell lines beside the command itself, and their limits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Commands {
-    pub(super) setup: Option<String>,
-    pub(super) verify: Option<String>,
-    pub(super) other: Option<String>,
-    pub(super) serve: Option<String>,
-    pub(super) worker: Option<String>,
+pub struct Commands {
+    /// `--setup`, which resets the data before each run.
+    pub setup: Option<String>,
+    /// `--verify`, which checks the data after a run.
+    pub verify: Option<String>,
+    /// `--other`, the command of the second copy, if it differs.
+    pub other: Option<String>,
+    /// `--serve`, a web server that the command calls.
+    pub serve: Option<String>,
+    /// `--worker`, which does the jobs that the command enqueues.
+    pub worker: Option<String>,
     /// Whether `--allow-server` covers every port of this machine.
-    pub(super) allows_any_port: bool,
+    pub allows_any_port: bool,
     /// How long `--setup` and `--verify` may take, and how long a server or worker may be idle while it starts.
-    pub(super) limit: Duration,
+    pub limit: Duration,
     /// How long such a start may take in all.
-    pub(super) start_limit: Duration,
+    pub start_limit: Duration,
     /// The names in the project file's `env`.
-    pub(super) variables: Vec<String>,
+    pub variables: Vec<String>,
     /// The requests whose origins the run is to find.
-    pub(super) questions: Vec<RequestId>,
+    pub questions: Vec<RequestId>,
 }
 
-pub(super) struct Hooks<'a> {
-    pub(super) commands: &'a Commands,
-    pub(super) environment: &'a Environment,
-    pub(super) endpoints: Endpoints,
+pub(crate) struct Hooks<'a> {
+    pub(crate) commands: &'a Commands,
+    pub(crate) environment: &'a Environment,
+    pub(crate) endpoints: Endpoints,
 }
 
 impl Hooks<'_> {
     /// Each command is added to `jobs` at its start, so that it is ended even if this is cancelled. The error of one
     /// that fails has the `rule`.
-    pub(super) async fn setup(&self, rule: &str, jobs: &mut Vec<Job>) -> Result<(), Failure> {
+    pub(crate) async fn setup(&self, rule: &str, jobs: &mut Vec<Job>) -> Result<(), Error> {
         let Some(line) = &self.commands.setup else { return Ok(()) };
         match self.run("setup", line, None, jobs).await? {
             (Some(0), _) => Ok(()),
@@ -58,11 +62,11 @@ impl Hooks<'_> {
         }
     }
 
-    pub(super) async fn verify(
+    pub(crate) async fn verify(
         &self,
         exits: &str,
         jobs: &mut Vec<Job>,
-    ) -> Result<Option<Verified>, Failure> {
+    ) -> Result<Option<Verified>, Error> {
         let Some(line) = &self.commands.verify else { return Ok(None) };
         match self.run("verify", line, Some(exits), jobs).await? {
             // These are the codes of a shell that cannot execute a program.
@@ -86,7 +90,7 @@ impl Hooks<'_> {
         line: &str,
         exits: Option<&str>,
         jobs: &mut Vec<Job>,
-    ) -> Result<(Option<i32>, Vec<u8>), Failure> {
+    ) -> Result<(Option<i32>, Vec<u8>), Error> {
         let mut file = tempfile::tempfile().map_err(system("creating a temporary file"))?;
         let launch = Launch {
             name,
@@ -120,15 +124,16 @@ impl Hooks<'_> {
     }
 }
 
-pub(super) fn ending(code: Option<i32>) -> String {
+/// How a command has ended, such as "exit code 1" or "a signal".
+pub fn ending(code: Option<i32>) -> String {
     code.map_or("a signal".to_owned(), |code| format!("exit code {code}"))
 }
 
 /// An error with the end of a command's output. The reader of the worker hides the secrets in that.
-pub(super) fn failure(text: &str, output: &[u8]) -> Failure {
+pub(crate) fn failure(text: &str, output: &[u8]) -> Error {
     let lines: String =
         last_lines(output, LINES_IN_ERROR).iter().map(|line| format!("\n  | {line}")).collect();
-    Failure::Command(format!(
+    Error::Command(format!(
         "{text}{}{lines}",
         if lines.is_empty() { "" } else { ". Its output ends with:" }
     ))

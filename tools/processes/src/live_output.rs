@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
+use std::path::Path;
 use std::process::Command;
 
 use leasehold_adversary::CommandWords;
 use tempfile::NamedTempFile;
-
-use super::selection::Test;
 
 /// Options that no plugin has to know. pytest would report an exception of a thread only at its end.
 const PYTEST: &str = "--capture=no -o log_cli=true -o log_cli_level=INFO -p no:threadexception";
@@ -18,28 +17,34 @@ const NODE: &str = include_str!("live_output.cjs");
 const NODE_PROGRAMS: [&str; 8] =
     ["jest", "jest.js", "vitest", "vitest.mjs", "npm", "npx", "yarn", "pnpm"];
 
-pub(super) struct LiveOutput {
-    pub(super) variables: BTreeMap<&'static str, String>,
+/// The variables for one command. They may name a temporary file, which exists as long as this value.
+pub struct LiveOutput {
+    /// What to add to the command's environment.
+    pub variables: BTreeMap<&'static str, String>,
     _script: Option<NamedTempFile>,
 }
 
 impl LiveOutput {
-    /// The user's own values come last, and so win.
-    pub(super) fn arrange(test: &Test) -> io::Result<LiveOutput> {
-        let own = |name: &str| test.variables.get(name).cloned().or(std::env::var(name).ok());
+    /// Chooses the variables for the command `line`, which runs in `directory`. The user's own values, from the project
+    /// file or the environment, come last, and so win.
+    pub fn arrange(
+        line: &str,
+        directory: &Path,
+        of_project: &BTreeMap<String, String>,
+    ) -> io::Result<LiveOutput> {
+        let own = |name: &str| of_project.get(name).cloned().or(std::env::var(name).ok());
         let before =
             |ours: &str, own: Option<String>| format!("{ours} {}", own.unwrap_or_default());
         let mut variables = BTreeMap::from([
             ("PYTEST_ADDOPTS", before(PYTEST, own("PYTEST_ADDOPTS"))),
             ("PYTEST_XDIST_AUTO_NUM_WORKERS", "0".to_owned()),
         ]);
-        let line = test.command_line();
-        let words = CommandWords::new(&line);
+        let words = CommandWords::new(line);
         // These variables concern other programs too, so they are set only where a runner is likely.
         let may_wrap = |manifest: &str| {
             let is_script =
                 line.contains(".sh") || words.after(&["make", "just", "task"]).is_some();
-            is_script && test.directory().join(manifest).exists()
+            is_script && directory.join(manifest).exists()
         };
         if words.runs_go_test() || may_wrap("go.mod") {
             variables.insert("GOFLAGS", before(GO, own("GOFLAGS").or_else(saved_go_flags)));

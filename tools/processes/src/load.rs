@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use crate::servers::job::Job;
+use crate::job::Job;
 
 /// How often to ask.
-pub(super) const INTERVAL: Duration = Duration::from_millis(20);
+pub(crate) const INTERVAL: Duration = Duration::from_millis(20);
 /// Reading the whole table of processes is slow, so in between only the children of known ones are added.
 const SAMPLES_PER_SEARCH: usize = 10;
 
 #[derive(Default)]
-pub(super) struct Load {
+pub(crate) struct Load {
     samples: usize,
     last: Option<Instant>,
     processes: Vec<String>,
@@ -29,7 +29,7 @@ struct Thread {
 
 impl Load {
     /// Since the last call. The times of several threads are added, up to the time that has passed.
-    pub(super) fn busy_time(&mut self, job: &Job) -> Duration {
+    pub(crate) fn busy_time(&mut self, job: &Job) -> Duration {
         if self.samples.is_multiple_of(SAMPLES_PER_SEARCH) {
             self.processes = job.processes().iter().map(|process| process.id.to_string()).collect();
         }

@@ -5,22 +5,19 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use tokio::net::{TcpSocket, TcpStream};
 
-use crate::exit::Failure;
-use crate::servers::job::{Job, sockets};
-
-/// The values of `--allow-server` that cover every port of this machine.
-pub(super) const THIS_MACHINE: [&str; 2] = ["localhost", "127.0.0.1"];
+use crate::error::Error;
+use crate::job::{Job, sockets};
 
 #[derive(Clone, Copy)]
-pub(super) struct Port {
-    pub(super) number: u16,
+pub(crate) struct Port {
+    pub(crate) number: u16,
     /// Whether a process that `--serve` has not started may listen, as one in a container does.
-    pub(super) allows_any_owner: bool,
+    pub(crate) allows_any_owner: bool,
 }
 
 impl Port {
     /// While the socket exists, connections are refused, and the system gives the port to nobody else.
-    pub(super) fn reserve(self) -> Result<TcpSocket, Failure> {
+    pub(crate) fn reserve(self) -> Result<TcpSocket, Error> {
         let bind = |shares_address| {
             let socket = TcpSocket::new_v4()?;
             socket.set_reuseaddr(shares_address)?;
@@ -29,14 +26,14 @@ impl Port {
         // The connections of a server that has crashed keep the address for a minute.
         bind(false).or_else(|_| bind(true)).map_err(|error| {
             let number = self.number;
-            Failure::Server(format!(
+            Error::System(format!(
                 "the port {number} for --serve is no longer free: {error}; run the test again"
             ))
         })
     }
 
     /// Whether the `server` listens. It is an error if another program does.
-    pub(super) async fn is_open(self, server: &Job) -> Result<bool, String> {
+    pub(crate) async fn is_open(self, server: &Job) -> Result<bool, String> {
         if let Some(is_open) = self.check_owner(server)? {
             return Ok(is_open);
         }
@@ -46,7 +43,7 @@ impl Port {
     }
 
     /// The same without a connection. `None` if the system does not tell, or any owner will do.
-    pub(super) fn check_owner(self, server: &Job) -> Result<Option<bool>, String> {
+    pub(crate) fn check_owner(self, server: &Job) -> Result<Option<bool>, String> {
         let Some(mut unknown) = self.listeners().filter(|_| !self.allows_any_owner) else {
             return Ok(None);
         };

@@ -14,14 +14,14 @@ use rustix::process::Signal;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_local;
 
-use super::copy::CopyProcess;
-use super::daemon::Kind;
-use super::environment::{Environment, shell};
-use super::hooks::{Commands, Hooks};
-use super::worker::{Message, send, system};
-use crate::exit::Failure;
-use crate::servers::command;
-use crate::servers::job::Job;
+use crate::command;
+use crate::copy::CopyProcess;
+use crate::daemon::Kind;
+use crate::environment::{Environment, shell};
+use crate::error::{Error, system};
+use crate::hooks::{Commands, Hooks};
+use crate::job::Job;
+use crate::worker::{Message, send};
 use daemons::Daemons;
 
 /// The time between SIGTERM and SIGKILL.
@@ -33,7 +33,7 @@ const FINISHING: Duration = Duration::from_secs(2);
 const MUST_SUCCEED: &str = "; it must succeed before every run";
 
 /// The user's processes.
-pub(super) struct Session {
+pub(crate) struct Session {
     command: Vec<OsString>,
     commands: Commands,
     environment: Rc<Environment>,
@@ -49,12 +49,12 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(
+    pub(crate) fn new(
         command: &[OsString],
         commands: Commands,
         order: &Order,
         interruption: watch::Receiver<()>,
-    ) -> Result<Session, Failure> {
+    ) -> Result<Session, Error> {
         let environment = Environment::new(&order.harness, &commands)
             .map_err(system("creating a temporary directory"))?;
         let environment = Rc::new(environment);
@@ -71,11 +71,11 @@ impl Session {
     }
 
     /// Plays one run. The user's commands have worked on one instance, so if they fail on several, the test goes on.
-    pub(super) async fn play(
+    pub(crate) async fn play(
         &mut self,
         runtime: &mut Runtime,
         order: &Order,
-    ) -> Result<Log, Failure> {
+    ) -> Result<Log, Error> {
         if let Some(inquiry) = self.environment.inquiry.clone() {
             spawn_local(
                 Rc::clone(&inquiry).answer(runtime.ask_about(self.commands.questions.clone())),
@@ -85,7 +85,7 @@ impl Session {
             return result;
         }
         match self.try_to_play(runtime, order).await {
-            Err(Failure::Command(text)) if order.harness.has_own_instances() => {
+            Err(Error::Command(text)) if order.harness.has_own_instances() => {
                 self.stop_copies().await?;
                 self.daemons.stop(|daemon| daemon.instance > 0).await?;
                 // A job that is still open could go on in the next run.
@@ -98,7 +98,7 @@ impl Session {
         }
     }
 
-    async fn try_to_play(&mut self, runtime: &mut Runtime, order: &Order) -> Result<Log, Failure> {
+    async fn try_to_play(&mut self, runtime: &mut Runtime, order: &Order) -> Result<Log, Error> {
         let mut interruption = self.interruption.clone();
         let interrupted = Log { end: End::Interrupted, ..Log::default() };
         let passed_before = tokio::select! {
@@ -129,7 +129,7 @@ impl Session {
     }
 
     /// Brings the data to the state in which each run begins, with so many instances of the web server and worker.
-    async fn restore(&mut self, runtime: &Runtime, instances: usize) -> Result<(), Failure> {
+    async fn restore(&mut self, runtime: &Runtime, instances: usize) -> Result<(), Error> {
         self.daemons.stop(|daemon| daemon.instance >= instances).await?;
         if std::mem::take(&mut self.was_cut_short) && !self.daemons.all.is_empty() {
             runtime.flush().await?;
@@ -146,7 +146,7 @@ impl Session {
     }
 
     /// Starts the web server and the worker of an instance, unless they run.
-    async fn start_instance(&mut self, instance: usize, runtime: &Runtime) -> Result<(), Failure> {
+    async fn start_instance(&mut self, instance: usize, runtime: &Runtime) -> Result<(), Error> {
         let missing = self.daemons.missing(instance);
         let Some((first, _)) = missing.first() else { return Ok(()) };
         let port = self.daemons.port(instance)?;
@@ -157,26 +157,26 @@ impl Session {
         let early_setup = self.reset(runtime, "").await;
         drop(reserved);
         match (self.daemons.start(instance, runtime).await, early_setup) {
-            (Err(Failure::Command(text)), Err(earlier)) => {
-                Err(Failure::Command(format!("{text}\nBefore its start, {earlier}")))
+            (Err(Error::Command(text)), Err(earlier)) => {
+                Err(Error::Command(format!("{text}\nBefore its start, {earlier}")))
             }
             (result, _) => result,
         }
     }
 
-    async fn stop_copies(&mut self) -> Result<(), Failure> {
+    async fn stop_copies(&mut self) -> Result<(), Error> {
         for job in self.copies.iter_mut().filter_map(|copy| copy.job.as_mut()) {
             stop(job).await?;
         }
         Ok(())
     }
 
-    async fn stop_workers(&mut self) -> Result<(), Failure> {
+    async fn stop_workers(&mut self) -> Result<(), Error> {
         self.daemons.stop(|daemon| daemon.kind == Kind::Worker).await
     }
 
     /// Returns whether `--verify` passes already, if the order asks for that.
-    async fn prepare(&mut self, runtime: &Runtime, order: &Order) -> Result<Option<bool>, Failure> {
+    async fn prepare(&mut self, runtime: &Runtime, order: &Order) -> Result<Option<bool>, Error> {
         self.restore(runtime, if order.harness.has_own_instances() { order.copies() } else { 1 })
             .await?;
         if !order.verifies_first() {
@@ -194,13 +194,13 @@ impl Session {
         Ok(Some(verified.code == 0))
     }
 
-    async fn reset(&mut self, runtime: &Runtime, rule: &str) -> Result<(), Failure> {
+    async fn reset(&mut self, runtime: &Runtime, rule: &str) -> Result<(), Error> {
         self.environment.clear().map_err(system("emptying $LEASEHOLD_STATE"))?;
         let (hooks, jobs) = self.hooks(runtime);
         hooks.setup(rule, jobs).await
     }
 
-    async fn run_copies(&mut self, runtime: &mut Runtime, order: &Order) -> Result<(), Failure> {
+    async fn run_copies(&mut self, runtime: &mut Runtime, order: &Order) -> Result<(), Error> {
         let handles = runtime.begin(order).await?;
         let for_daemons = Vec::from_iter(handles.iter().map(CopyHandle::for_output));
         self.daemons.report_to(&for_daemons)?;
@@ -252,7 +252,7 @@ impl Session {
         runtime: &Runtime,
         order: &Order,
         log: &mut Log,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         if self.environment.inquiry.is_some() {
             return Ok(());
         }
@@ -302,7 +302,7 @@ impl Session {
     }
 
     /// Ends every child of this process. Call it once the runtime and its tasks are gone.
-    pub(super) async fn close(mut self) -> Result<(), Failure> {
+    pub(crate) async fn close(mut self) -> Result<(), Error> {
         // Their handles would keep the Redis servers alive.
         self.daemons.all.iter_mut().for_each(|daemon| daemon.report_to(None));
         let copies = self.copies.iter_mut().filter_map(|copy| copy.job.as_mut());
@@ -329,13 +329,13 @@ fn in_one_line(error: &str) -> String {
     }
 }
 
-async fn stop(job: &mut Job) -> Result<(), Failure> {
+async fn stop(job: &mut Job) -> Result<(), Error> {
     if !job.is_running() {
         return Ok(());
     }
     job.send(Signal::CONT);
     command::stop(job, GRACE).await.then_some(()).ok_or_else(|| {
-        Failure::Server(
+        Error::System(
             "processes of the command are still running after SIGKILL; end them \
              as the user that they run as"
                 .to_owned(),

@@ -13,17 +13,17 @@ use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{OptionalActions, OutputModes, Winsize, tcgetattr, tcsetattr, tcsetwinsize};
 use tokio::net::unix::pipe::Receiver;
 
-use super::origins::Inquiry;
+use crate::origins::Inquiry;
 
-pub(super) struct Terminal {
+pub(crate) struct Terminal {
     ours: Receiver,
     /// The end to which the command writes.
-    pub(super) theirs: File,
+    pub(crate) theirs: File,
     inquiry: Option<Rc<Inquiry>>,
 }
 
 impl Terminal {
-    pub(super) fn open(inquiry: Option<Rc<Inquiry>>) -> io::Result<Terminal> {
+    pub(crate) fn open(inquiry: Option<Rc<Inquiry>>) -> io::Result<Terminal> {
         let ours = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY)?;
         fcntl_setfd(&ours, FdFlags::CLOEXEC)?;
         grantpt(&ours)?;
@@ -42,7 +42,7 @@ impl Terminal {
     }
 
     /// Waits for output. This is cancel safe.
-    pub(super) async fn read(&self) -> io::Result<Vec<u8>> {
+    pub(crate) async fn read(&self) -> io::Result<Vec<u8>> {
         // `readable` never yields while there is output, so a flood would stop the proxies, the limits and Ctrl-C.
         tokio::task::coop::consume_budget().await;
         loop {
@@ -55,7 +55,7 @@ impl Terminal {
     }
 
     /// The output that is waiting, up to a limit, since a process may go on printing.
-    pub(super) fn unread(&self) -> impl Iterator<Item = Vec<u8>> {
+    pub(crate) fn unread(&self) -> impl Iterator<Item = Vec<u8>> {
         std::iter::from_fn(|| self.read_now().ok()).take(100)
     }
 

@@ -13,13 +13,13 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal};
 
-use crate::servers::job::tree::{Entry, is_pending, send};
-use crate::servers::job::{Job, sockets};
+use crate::job::tree::{Entry, is_pending, send};
+use crate::job::{Job, sockets};
 
 /// A supervisor may never signal its workers, so they go on after this time at the latest.
 const FORWARDING: Duration = Duration::from_millis(150);
 
-pub(super) struct Termination {
+pub(crate) struct Termination {
     began: Instant,
     stopped: Vec<Pid>,
     /// The processes that were connected to Redis, without those that descend from such a process.
@@ -30,7 +30,7 @@ pub(super) struct Termination {
 }
 
 impl Termination {
-    pub(super) async fn begin(job: &Job, servers: &[SocketAddr]) -> Termination {
+    pub(crate) async fn begin(job: &Job, servers: &[SocketAddr]) -> Termination {
         // Reading the kernel's table of sockets can take half a second, and this thread also runs the proxies.
         let all_sockets = tokio::task::spawn_blocking(sockets::all).await.unwrap_or_default();
         let to_redis = all_sockets
@@ -60,7 +60,7 @@ impl Termination {
     }
 
     /// Call this repeatedly. Lets the clients go on that have got the signal, or have waited long enough.
-    pub(super) fn wake_clients(&mut self) {
+    pub(crate) fn wake_clients(&mut self) {
         let reached =
             Vec::from_iter(self.stopped.extract_if(.., |id| is_pending(*id, Signal::TERM)));
         send(&reached, Signal::CONT);
@@ -71,7 +71,7 @@ impl Termination {
     }
 
     /// Call this repeatedly once the command has ended. Returns whether the program has ended too.
-    pub(super) fn pass_on(&mut self, job: &mut Job) -> bool {
+    pub(crate) fn pass_on(&mut self, job: &mut Job) -> bool {
         if !job.is_running() {
             return true;
         }

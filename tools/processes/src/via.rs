@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 
-use super::address::kinds::kind_of;
-use super::address::{Address, Connection, DATABASE_PORTS, Form, Written, connections, pair};
-use super::variables::RESERVED;
+use crate::address::kinds::kind_of;
+use crate::address::{Address, Connection, DATABASE_PORTS, Form, Written, connections, pair};
+use crate::variables::RESERVED;
 
 type Variables = BTreeMap<String, String>;
 
@@ -15,9 +15,9 @@ const NO_ADDRESS: &str = "the variable has no address on this machine; write a h
      port, as in 127.0.0.1:5432 or localhost:5432";
 
 /// A server on this machine, and where its address is written.
-pub(super) struct Via {
+pub struct Via {
     /// Where it may listen.
-    pub(super) sockets: Vec<SocketAddr>,
+    pub sockets: Vec<SocketAddr>,
     /// `localhost` stays if it can, because a certificate may name it.
     keeps_host: bool,
     host: Place,
@@ -45,14 +45,14 @@ impl Place {
 }
 
 /// The variables of this process that its commands get unchanged.
-pub(super) fn inherited() -> Variables {
+pub fn inherited() -> Variables {
     let all = std::env::vars_os()
         .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
     all.filter(|(name, _)| !RESERVED.contains(&name.as_str())).collect()
 }
 
 /// A host and its port need one proxy, even if both are named. It gets the name of the host.
-pub(super) fn one_for_each_server(names: &[String], variables: &Variables) -> Vec<String> {
+pub fn one_for_each_server(names: &[String], variables: &Variables) -> Vec<String> {
     let is_covered = |name: &String| {
         let Ok(own) = Via::find(name, variables) else { return false };
         let host = &own.host.variable;
@@ -65,8 +65,8 @@ pub(super) fn one_for_each_server(names: &[String], variables: &Variables) -> Ve
 }
 
 impl Via {
-    /// No error has the value, because it may have a login.
-    pub(super) fn find(name: &str, variables: &Variables) -> Result<Via, String> {
+    /// Finds the server in the variable `name`. No error has the value, because it may have a login.
+    pub fn find(name: &str, variables: &Variables) -> Result<Via, String> {
         if name.is_empty()
             || !name.chars().all(|letter| letter.is_alphanumeric() || "_.-".contains(letter))
         {
@@ -114,13 +114,13 @@ impl Via {
     }
 
     /// That of one of its variables, with the address of the server itself.
-    pub(super) fn value_of(&self, name: &str) -> Option<String> {
+    pub(crate) fn value_of(&self, name: &str) -> Option<String> {
         let place = [&self.host, &self.port].into_iter().find(|place| place.variable == name);
         place.map(|place| place.value.clone())
     }
 
     /// The variables that hold this address, changed to point to the proxy at `port`.
-    pub(super) fn redirected(&self, port: u16) -> Variables {
+    pub(crate) fn redirected(&self, port: u16) -> Variables {
         let host = if self.keeps_host { self.host.text() } else { "127.0.0.1" };
         let mut changes = [(&self.host, host.to_owned()), (&self.port, port.to_string())];
         changes.sort_by_key(|(place, _)| place.range.start);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use leasehold_processes::job::signals::Signals;
 use leasehold_rig::RigError;
 use leasehold_rig::proxy::{FaultCount, Rule};
 use leasehold_world::counted;
@@ -14,10 +15,9 @@ use super::verdict::{self, Message, has_error};
 use super::{DEFAULT_NODES, DEFAULT_TIMEOUT, FakeArgs};
 use crate::ci::{TestCase, TestResult};
 use crate::exit::{ExitStatus, Failure};
+use crate::layout::shell_command;
 use crate::layout::{bar, shell_argument};
 use crate::report::{Level, Report};
-use crate::servers::command::for_shell;
-use crate::servers::job::signals::Signals;
 
 /// So many failing seeds are listed.
 const LISTED: usize = 20;
@@ -232,6 +232,6 @@ fn repeat(args: &FakeArgs, seed: u64) -> Option<String> {
     args.faults.iter().for_each(|fault| option("fault", fault));
     args.keys.iter().for_each(|pattern| option("key", pattern));
     args.allow.iter().for_each(|cause| option("allow", cause.name()));
-    words.push(format!("-- {}", for_shell(&args.command)));
+    words.push(format!("-- {}", shell_command(&args.command)));
     Some(words.join(" "))
 }

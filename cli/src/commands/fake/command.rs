@@ -5,6 +5,9 @@ use std::os::fd::OwnedFd;
 use std::process::{self, Command, Stdio};
 use std::time::Duration;
 
+use leasehold_processes::command;
+use leasehold_processes::job::Job;
+use leasehold_processes::job::signals::Signals;
 use leasehold_rig::RigError;
 use leasehold_rig::proxy::Rule;
 use serde::Serialize;
@@ -17,9 +20,6 @@ use super::nodes::{DRAIN, Nodes, Observed};
 use super::verdict::{self, Message};
 use crate::exit::Failure;
 use crate::report::Level;
-use crate::servers::command;
-use crate::servers::job::Job;
-use crate::servers::job::signals::Signals;
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(2);

@@ -3,14 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use leasehold_capture::saved_logs::{self, create_private};
 use leasehold_history::Recorder;
 use leasehold_rig::proxy::{Recorded, Recording, Trouble};
 use leasehold_world::counted;
 use serde::Serialize;
 
 use crate::exit::{Failure, print_warning};
-use crate::output::create_private;
-use crate::servers::saved_logs;
 
 /// The recording of one server.
 pub(super) struct Log {

@@ -2,11 +2,11 @@
 #![allow(clippy::result_large_err, reason = "a failure is returned once, and ends the program")]
 
 mod failure;
+mod hidden;
 mod label;
 mod nesting;
 mod output;
 mod supervisor;
-mod suspend;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -16,8 +16,10 @@ use leasehold::{
     AcquireError, Builder, Client, ConnectError, Endpoint, Event, Events, Guard, KeyState,
     ReleaseError,
 };
+use leasehold_processes::job::Job;
+use leasehold_processes::job::signals::{SUSPENDING, Signals};
 
-pub(crate) use suspend::{WakerArgs, wake_parent};
+pub(crate) use hidden::{ChildArgs, WakerArgs, become_command, wake_parent};
 
 use failure::{Cause, Failure, Stop, exit_code};
 use nesting::LockName;
@@ -27,8 +29,6 @@ use supervisor::Supervisor;
 use crate::duration::{parse_duration, positive_duration};
 use crate::progress::now;
 use crate::servers::connection::{ConnectionArgs, with_shell_remedy};
-use crate::servers::job::Job;
-use crate::servers::job::signals::{SUSPENDING, Signals};
 use crate::servers::{endpoints, parse_key};
 
 /// `run` does not say why it waits for a lock if it acquires it within this time.
@@ -330,7 +330,7 @@ fn start_job(
 }
 
 /// For the process that was to execute the command.
-pub(super) fn report_failed_start(command: OsString, error: std::io::Error) -> ExitCode {
+fn report_failed_start(command: OsString, error: std::io::Error) -> ExitCode {
     let failure = Failure::Start { command, error };
     // `run` holds the lock until this process ends, so it must not wait for standard error forever.
     if output::write_during(|| output::print_error(&failure)).is_err() {

@@ -1,9 +1,8 @@
 //! Detects a `run` inside a `run` with the same lock. Each would wait for the other.
 
 use leasehold::Endpoint;
+use leasehold_processes::job::tree;
 use rustix::process::{Pid, getpid};
-
-use crate::servers::job::tree;
 
 /// Has one line for each enclosing `run`: its process id and the name of its lock.
 pub(super) const VARIABLE: &str = "LEASEHOLD_HELD";

@@ -4,15 +4,15 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use leasehold::{Guard, Loss};
+use leasehold_processes::job::Job;
+use leasehold_processes::job::signals::{ENDING, Received, SUSPENDING, Signals};
+use leasehold_processes::job::suspend::suspend_for;
 use rustix::process::Signal;
 use tokio::time::sleep;
 
 use super::failure::{Cause, Stop};
 use super::output::print_error;
-use super::suspend::suspend_for;
 use crate::progress::now;
-use crate::servers::job::Job;
-use crate::servers::job::signals::{ENDING, Received, SUSPENDING, Signals};
 
 /// The time between SIGTERM and SIGKILL if the lock is already lost.
 const LOSS_GRACE: Duration = Duration::from_millis(100);

@@ -4,10 +4,10 @@ use leasehold_adversary::{
     Coverage, ErrorReply, Explored, Hazard, MomentKind, Origin, Timeline, Trigger, Verdict, rounded,
 };
 use leasehold_history::Severity;
+use leasehold_processes::other_servers::OtherServer;
 use serde::Serialize;
 
 use super::description::Described;
-use super::other_servers::OtherServer;
 use super::summary::{Entry, Summary, status_of, verdict_of};
 use super::table::{self, JsonCell};
 use crate::exit::ExitStatus;

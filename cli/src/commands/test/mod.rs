@@ -1,16 +1,9 @@
 //! `leasehold test`: plays lock hazards against the user's program, on real servers.
 
-mod address;
 mod args;
-mod copy;
-mod daemon;
 mod description;
-mod environment;
-mod hooks;
 mod json;
 mod learn;
-mod live_output;
-mod load;
 mod logs;
 mod notes;
 mod origins;
@@ -19,21 +12,15 @@ mod page;
 mod pass;
 mod plans;
 mod player;
-mod port;
 mod progress;
 mod project;
 mod race;
 mod refusal;
 mod selection;
 mod server;
-mod session;
 mod summary;
 mod table;
-mod terminal;
-mod termination;
 mod text;
-mod variables;
-mod via;
 mod virtual_time;
 mod worker;
 
@@ -41,6 +28,7 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 
 use leasehold_adversary::{End, Headline, Options, Profile, Refusal, Results, Servers};
+use leasehold_processes::command;
 use leasehold_world::counted;
 
 use crate::ci::publishing;
@@ -49,7 +37,6 @@ use crate::output::{Kind, check_files, check_folder, write};
 use crate::progress::stop_on_signal;
 use crate::report::Report;
 use crate::secrets::program;
-use crate::servers::command;
 pub(crate) use args::TestArgs;
 use description::Descriptions;
 pub(crate) use learn::ProgramArgs;

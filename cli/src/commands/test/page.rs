@@ -3,11 +3,11 @@
 use leasehold_adversary::{MomentKind, SECOND, Timeline, Verdict};
 
 use super::summary::{Entry, Summary, verdict_of};
+use crate::layout::shell_command;
 use crate::page::folds::FoldedScale;
 use crate::page::timeline::{legend, row};
 use crate::page::{document, element, escaped, with_code};
 use crate::report::Level;
-use crate::servers::command;
 
 /// As in the pages of `diagnose`.
 const COLOURS: [(&str, &str); 6] = [
@@ -87,7 +87,7 @@ fn test(summary: &Summary<'_>, prefix: &str) -> String {
         others(summary),
         element("p", summary.assumed()),
         env!("CARGO_PKG_VERSION"),
-        element("code", &command::for_shell(&summary.test.command)),
+        element("code", &shell_command(&summary.test.command)),
     )
 }
 

@@ -1,32 +1,28 @@
 //! Starts a worker process for each run, or one for all runs of `--serve` and `--worker`.
 
-use std::io::{self, BufRead, BufReader, Write};
-use std::process::{Child, Stdio};
+use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use leasehold_adversary::{End, KeptRun, Log, Order, Player, Pose, Progress, RequestId, Servers};
+use leasehold_adversary::{End, KeptRun, Log, Order, Player, Progress, RequestId, Servers};
+use leasehold_processes::hooks::Commands;
+use leasehold_processes::live_output::LiveOutput;
+use leasehold_processes::origins::Answer;
+use leasehold_processes::other_servers::Watch;
+use leasehold_processes::worker::{Message, Worker};
 use leasehold_rig::RigError;
-use rustix::process::Pid;
 
-use super::hooks::Commands;
-use super::live_output::LiveOutput;
 use super::logs::Keeper;
-use super::origins::Answer;
-use super::other_servers::{Consent, OtherServers, Watch, has_used_redis};
+use super::other_servers::{Consent, OtherServers, has_used_redis};
 use super::progress::Display;
 use super::selection::Test;
 use super::virtual_time;
-use super::worker::{self, Message};
 use crate::exit::Failure;
 use crate::secrets::program::masked_line;
-use crate::servers::job::child::this_program;
 
 const POLL: Duration = Duration::from_millis(50);
-/// How long a worker that has exceeded its limit in real time gets to clean up.
-const CLEAN_UP: Duration = Duration::from_secs(10);
 /// The pause between two looks at the connections of a run. It is also at least as long as the last look.
 const WATCH: Duration = Duration::from_millis(3);
 /// A question may cut a run short, so its repetition is watched too. But a service may have new addresses for ever.
@@ -48,29 +44,6 @@ pub(super) struct Workers<'a> {
     undisturbed: Mutex<Option<Order>>,
 }
 
-struct Worker {
-    child: Child,
-    lines: Receiver<String>,
-    /// That of its servers, which cannot change.
-    pose: Option<Pose>,
-}
-
-impl Worker {
-    /// Lets the worker clean up, and kills it if its clock does not let it finish that.
-    fn end(&mut self) {
-        self.child.stdin = None;
-        while self.lines.recv_timeout(CLEAN_UP).is_ok() {}
-        let _ = self.child.kill();
-    }
-}
-
-impl Drop for Worker {
-    fn drop(&mut self) {
-        // This closes its input first, so that it cleans up and ends.
-        let _ = self.child.wait();
-    }
-}
-
 impl<'a> Workers<'a> {
     pub(super) fn new(
         test: &'a Test,
@@ -81,7 +54,8 @@ impl<'a> Workers<'a> {
         progress: Display,
     ) -> Result<Self, Failure> {
         let live_output =
-            LiveOutput::arrange(test).map_err(worker::system("writing a temporary file"))?;
+            LiveOutput::arrange(&test.command_line(), &test.directory(), &test.variables)
+                .map_err(system("writing a temporary file"))?;
         Ok(Workers {
             test,
             live_output,
@@ -97,18 +71,11 @@ impl<'a> Workers<'a> {
     }
 
     fn start(&self, order: &Order) -> io::Result<Worker> {
-        let mut command = this_program()?;
-        command.arg(worker::NAME).args(self.test.settings.virtual_time.then_some("--virtual-time"));
-        command.arg("--").args(&self.test.command);
-        command.current_dir(self.test.directory());
-        command.envs(&self.test.variables).envs(&self.live_output.variables);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let output = BufReader::new(child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?);
-        let (sender, lines) = mpsc::channel();
-        std::thread::spawn(move || {
-            output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
-        });
-        Ok(Worker { child, lines, pose: order.pose.clone() })
+        let test = self.test;
+        Worker::start(&test.command, order, test.settings.virtual_time, |worker| {
+            worker.current_dir(test.directory());
+            worker.envs(&test.variables).envs(&self.live_output.variables);
+        })
     }
 
     pub(super) fn undisturbed_order(&self) -> Option<Order> {
@@ -128,16 +95,16 @@ impl<'a> Workers<'a> {
         drop(self.idle.lock().ok()?.take());
         let mut worker = self.start(order).ok()?;
         let commands = Commands { questions: requests.to_vec(), ..self.test.commands() };
-        let request = serde_json::to_string(&(self.servers, commands, order)).ok()?;
-        writeln!(worker.child.stdin.as_mut()?, "{request}").ok()?;
+        if !worker.play(self.servers, &commands, order).ok()? {
+            return None;
+        }
         let began = leasehold_rig::now();
         let limit = virtual_time::real_limit(&self.test.settings).unwrap_or(Duration::MAX);
         let mut goes_on = true;
         while goes_on && !is_stopped() && began.elapsed() < limit {
-            goes_on = match worker.lines.recv_timeout(POLL).map(|line| serde_json::from_str(&line))
-            {
-                Ok(Ok(Message::Located(answer))) => needs_more(answer),
-                Ok(Ok(Message::Started)) | Err(RecvTimeoutError::Timeout) => true,
+            goes_on = match worker.receive(POLL) {
+                Ok(Some(Message::Located(answer))) => needs_more(answer),
+                Ok(Some(Message::Started)) | Err(RecvTimeoutError::Timeout) => true,
                 Ok(_) | Err(RecvTimeoutError::Disconnected) => false,
             };
         }
@@ -168,14 +135,11 @@ impl<'a> Workers<'a> {
         watched_runs: usize,
         started: &mut dyn FnMut(),
     ) -> Result<Option<Message>, Failure> {
-        let request = serde_json::to_string(&(self.servers, self.test.commands(), order))
-            .map_err(Failure::Json)?;
-        if worker.child.stdin.as_mut().is_none_or(|input| writeln!(input, "{request}").is_err()) {
+        if !worker.play(self.servers, &self.test.commands(), order)? {
             return Ok(None);
         }
         let began = leasehold_rig::now();
-        let mut watch = (watched_runs > 0)
-            .then(|| Watch::new(Pid::from_child(&worker.child), self.test.settings.virtual_time));
+        let mut watch = (watched_runs > 0).then(|| worker.watch());
         let mut has_started = false;
         let mut was_stopped = false;
         let mut deadline = None;
@@ -197,20 +161,20 @@ impl<'a> Workers<'a> {
                 pause = before.elapsed().clamp(WATCH, POLL);
                 deadline = deadline.or_else(|| Some(began.elapsed() + self.time_on_other_redis()?));
                 if !has_started && deadline.is_some_and(|deadline| began.elapsed() > deadline) {
-                    worker.child.stdin = None;
+                    worker.interrupt();
                 }
             }
-            match worker.lines.recv_timeout(pause).map(|line| serde_json::from_str(&line).ok()) {
+            match worker.receive(pause) {
                 Ok(Some(Message::Started)) => has_started = true,
                 Ok(Some(Message::Ended(log)))
-                    if log.end == End::Interrupted && worker.child.stdin.is_none() =>
+                    if log.end == End::Interrupted && worker.is_interrupted() =>
                 {
                     break Some(Message::Ended(Box::new(Log { end: End::TimedOut, ..*log })));
                 }
                 Ok(last) => break last,
                 Err(RecvTimeoutError::Disconnected) => break None,
                 Err(RecvTimeoutError::Timeout) if self.stop.load(Ordering::Relaxed) => {
-                    drop(worker.child.stdin.take())
+                    worker.interrupt()
                 }
                 Err(RecvTimeoutError::Timeout) => {
                     if order.play.is_none() && !order.harness.has_instances() && !was_stopped {
@@ -222,7 +186,7 @@ impl<'a> Workers<'a> {
         if !was_stopped || self.stop.load(Ordering::Relaxed) {
             return Ok(last);
         }
-        *worker = self.start(order).map_err(worker::system("starting a run"))?;
+        *worker = self.start(order).map_err(system("starting a run"))?;
         self.follow(worker, order, watched_runs - 1, started)
     }
 }
@@ -235,7 +199,7 @@ impl Player for Workers<'_> {
         if self.stop.load(Ordering::Relaxed) {
             return interrupted();
         }
-        let system = |error| RigError::System { what: "starting a run", error };
+        let system = system("starting a run");
         let keeper =
             self.keeper.filter(|_| order.schedule().is_none() && !order.harness.takes_turns());
         let order = Order { keeps_traffic: keeper.is_some(), ..order.clone() };
@@ -243,7 +207,7 @@ impl Player for Workers<'_> {
             *self.undisturbed.lock().unwrap_or_else(PoisonError::into_inner) = Some(order.clone());
         }
         let idle = || self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        let kept = idle().take().filter(|worker| worker.pose == order.pose);
+        let kept = idle().take().filter(|worker| worker.can_play(&order));
         let mut worker = kept.map_or_else(|| self.start(&order), Ok).map_err(system)?;
         let is_watched =
             order.is_first || order.is_checked() && !self.has_checked.swap(true, Ordering::Relaxed);
@@ -271,13 +235,12 @@ impl Player for Workers<'_> {
                 Ok(run.into_log())
             }
             Some(Message::Failed(text)) => Err(Failure::Server(text)),
-            Some(Message::Invalid(text)) => {
-                let lines: Vec<String> =
-                    text.lines().map(|line| format!("{:.500}", masked_line(line))).collect();
-                Err(Failure::Command(lines.join("\n")))
+            Some(Message::Invalid(text)) => Err(broken_command(&text)),
+            Some(Message::Refused(refusal)) => {
+                Err(broken_command(&virtual_time::refused(&refusal)))
             }
             Some(Message::Started | Message::Located(_)) | None => {
-                let status = worker.child.wait().map_err(system)?;
+                let status = worker.wait().map_err(system)?;
                 Err(Failure::Server(format!("a run has ended without a result ({status})")))
             }
         }
@@ -286,4 +249,15 @@ impl Player for Workers<'_> {
     fn show(&self, progress: Progress<'_>) {
         self.progress.show(progress);
     }
+}
+
+/// `text` may quote the output of the command, so its lines are masked and shortened.
+fn broken_command(text: &str) -> Failure {
+    let lines: Vec<String> =
+        text.lines().map(|line| format!("{:.500}", masked_line(line))).collect();
+    Failure::Command(lines.join("\n"))
+}
+
+fn system(what: &'static str) -> impl Fn(io::Error) -> RigError + Copy {
+    move |error| RigError::System { what, error }
 }

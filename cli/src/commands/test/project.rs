@@ -6,11 +6,11 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, FromArgMatches};
+use leasehold_processes::variables::{RESERVED, expand};
 use toml::de::{DeTable, DeValue};
 
 use super::args::{Settings, TestArgs};
 use super::selection::Test;
-use super::variables::{RESERVED, expand};
 use crate::exit::Failure;
 use crate::input::{InputKind, read_text};
 use crate::secrets;

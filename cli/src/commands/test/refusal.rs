@@ -5,6 +5,7 @@ use leasehold_adversary::{
     Verdict, shortened,
 };
 use leasehold_history::words::list;
+use leasehold_processes::hooks::ending;
 
 use super::summary::Summary;
 
@@ -56,7 +57,7 @@ impl Summary<'_> {
         }
         let (reason, advice) = match self.results.refusal.as_ref()? {
             Refusal::Failed(End::Exited(code)) => {
-                let end = super::hooks::ending(*code);
+                let end = ending(*code);
                 if self.with(Verdict::Found).any(|entry| entry.hazard.is_expiry()) {
                     let reason = format!(
                         "without any fault, the lock expired during the job, which ended with {end}"

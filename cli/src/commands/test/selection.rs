@@ -6,17 +6,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use leasehold_adversary::{Backend, Growing, Micros, Options, Pose, Servers, Task};
+use leasehold_processes::hooks::Commands;
+use leasehold_processes::via::{self, Via};
 use leasehold_world::counted;
 
 use super::args::{Settings, TestArgs};
-use super::hooks::Commands;
 use super::plans::{self, SavedPlan};
-use super::port::THIS_MACHINE;
 use super::project::{Project, suggestion};
 use super::server;
-use super::via::{self, Via};
 use crate::exit::Failure;
 
+/// The values of `--allow-server` that cover every port of this machine.
+const THIS_MACHINE: [&str; 2] = ["localhost", "127.0.0.1"];
 /// For `--setup`, `--verify` and an idle start of `--serve` or `--worker`, unless `--timeout` is given.
 const HOOK_LIMIT: Duration = Duration::from_secs(60);
 

@@ -8,19 +8,18 @@ use leasehold_adversary::{
     Trigger, Verdict, rounded,
 };
 use leasehold_history::words::{duration, list};
+use leasehold_processes::origins::DECISIVE;
+use leasehold_processes::other_servers::OtherServer;
 use leasehold_world::counted;
 
 use super::args::TestArgs;
 use super::description::Described;
-use super::origins::DECISIVE;
-use super::other_servers::OtherServer;
 use super::plans::PlanFiles;
 use super::selection::Test;
 use crate::ci::{TestCase, TestResult};
 use crate::exit::ExitStatus;
-use crate::layout::{shell_argument, shell_word};
+use crate::layout::{shell_argument, shell_command, shell_word};
 use crate::report::Level;
-use crate::servers::command;
 
 /// What a verdict without findings rests on.
 const ASSUMED: &str = "Clean means that the fault hit a lease and the hazard did not show. \
@@ -329,7 +328,7 @@ impl<'a> Summary<'a> {
                 shell_argument(value)
             )
         }));
-        words.extend((!command.is_empty()).then(|| format!("-- {}", command::for_shell(command))));
+        words.extend((!command.is_empty()).then(|| format!("-- {}", shell_command(command))));
         Some(words.join(" "))
     }
 

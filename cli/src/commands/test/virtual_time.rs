@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold_virtual_time::{Reason, Refusal, Unavailable};
+use leasehold_virtual_time::{Reason, Refusal};
 
 use super::args::Settings;
 use crate::exit::Failure;
@@ -14,31 +14,15 @@ pub(super) const IS_SUPPORTED: bool = cfg!(all(target_os = "linux", target_arch 
 /// lets the next run start.
 pub(super) const TIME_ON_CORE: Duration = Duration::from_secs(5);
 
-/// Puts this process and its future descendants into virtual time.
-pub(super) fn enter() -> Result<(), Failure> {
-    leasehold_virtual_time::enter().map_err(|why| {
-        let other_remedy = match why {
-            Unavailable::Platform => "",
-            Unavailable::Forbidden(..) => {
-                ", or run without a debugger, and in a container with --cap-add SYS_PTRACE"
-            }
-        };
-        Failure::Argument(format!(
-            "--virtual-time cannot be used, because {why}; leave it out{other_remedy}"
-        ))
-    })
-}
-
-/// The error, if a process of this run has been refused.
-pub(super) fn refusal() -> Option<String> {
-    let Refusal { program, reason } = leasehold_virtual_time::refusal()?;
+/// The error for a process that virtual time cannot follow.
+pub(super) fn refused(Refusal { program, reason }: &Refusal) -> String {
     let remedy = match reason {
         Reason::Feature(_) => "",
         Reason::Peer(_) => {
             "use $REDIS_URL for Redis, name another server's variable with --via, or "
         }
     };
-    Some(super::text::shown(&format!("{program} {reason}; {remedy}leave out --virtual-time")))
+    super::text::shown(&format!("{program} {reason}; {remedy}leave out --virtual-time"))
 }
 
 /// How long a run in virtual time may really take. Its own clock stands still while it waits for a disk, for example.

@@ -1,32 +1,34 @@
 //! The addresses of servers as users write them, for `--via` and for the warning about other servers.
 //!
-//! [`connections`] finds them in the value of a variable, and [`pair`] finds the variable that has the other half.
+//! `connections` finds them in the value of a variable, and `pair` finds the variable that has the other half.
 
 mod connection;
 mod keywords;
-pub(super) mod kinds;
-pub(super) mod pair;
+pub(crate) mod kinds;
+pub(crate) mod pair;
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
-pub(super) use connection::{Connection, Form, connections};
+pub(crate) use connection::{Connection, Form, connections};
 
 /// A variable such as `DB_HOST` may mean any of these.
-pub(super) const DATABASE_PORTS: [u16; 5] = [1433, 1521, 3306, 5432, 27017];
+pub(crate) const DATABASE_PORTS: [u16; 5] = [1433, 1521, 3306, 5432, 27017];
 
 /// A Unix socket, or an address that cannot be read, has an empty host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Address {
-    pub(super) host: String,
-    pub(super) port: Option<u16>,
+pub struct Address {
+    /// A name or a number, without the brackets of IPv6.
+    pub host: String,
+    /// `None` if no port is written.
+    pub port: Option<u16>,
 }
 
 /// The host and the port of a server as parts of a longer text, so that they can be replaced in it.
 #[derive(Clone, Copy)]
-pub(super) struct Written<'a> {
-    pub(super) host: &'a str,
-    pub(super) port: Option<&'a str>,
+pub(crate) struct Written<'a> {
+    pub(crate) host: &'a str,
+    pub(crate) port: Option<&'a str>,
 }
 
 impl<'a> Written<'a> {
@@ -41,7 +43,7 @@ impl<'a> Written<'a> {
     }
 
     /// `None` unless it has the form of a host and a port.
-    pub(super) fn address(&self) -> Option<Address> {
+    pub(crate) fn address(&self) -> Option<Address> {
         let port = self.port.map(str::parse).transpose().ok()?;
         let host = match self.host {
             // SQL Server's names for this machine.
@@ -57,16 +59,16 @@ impl<'a> Written<'a> {
 
 impl Address {
     /// `HOST` or `HOST:PORT`.
-    pub(super) fn parse(text: &str) -> Option<Address> {
+    pub fn parse(text: &str) -> Option<Address> {
         Written::split(text).address()
     }
 
-    pub(super) fn is_localhost(&self) -> bool {
+    pub(crate) fn is_localhost(&self) -> bool {
         self.host.eq_ignore_ascii_case("localhost")
     }
 
     /// Where the server may listen, if it is on this machine and has a port. No name is looked up.
-    pub(super) fn local_sockets(&self) -> Option<Vec<SocketAddr>> {
+    pub(crate) fn local_sockets(&self) -> Option<Vec<SocketAddr>> {
         let port = self.port.filter(|port| *port > 0)?;
         if self.is_localhost() {
             return Some(vec![
@@ -79,7 +81,7 @@ impl Address {
     }
 
     /// Without a port, it covers all ports of its host.
-    pub(super) fn covers(&self, other: &Address) -> bool {
+    pub fn covers(&self, other: &Address) -> bool {
         let is_local = |host: &str| {
             ["localhost", "127.0.0.1", "::1", "0.0.0.0"].contains(&&*host.to_lowercase())
         };
@@ -89,7 +91,7 @@ impl Address {
     }
 
     /// What a variable stands for. It never means every server of its host.
-    pub(super) fn with_ports(&self) -> Vec<Address> {
+    pub fn with_ports(&self) -> Vec<Address> {
         let ports = self.port.map_or(DATABASE_PORTS.to_vec(), |port| vec![port]);
         ports.into_iter().map(|port| Address { port: Some(port), ..self.clone() }).collect()
     }
@@ -99,7 +101,7 @@ impl Address {
     }
 
     /// The same, after asking the system for the numbers of its host. That sends nothing to the host itself.
-    pub(super) fn resolves_to(&self, other: &Address) -> bool {
+    pub fn resolves_to(&self, other: &Address) -> bool {
         self.covers_port_of(other)
             && (&*self.host, 0)
                 .to_socket_addrs()

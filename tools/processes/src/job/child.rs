@@ -13,18 +13,7 @@ use std::process::{Command, ExitCode};
 use super::fault_signals;
 
 /// The hidden subcommand that executes the command.
-pub(crate) const NAME: &str = "run-child";
-
-/// Options of the hidden subcommand.
-#[derive(clap::Args, Debug)]
-pub(crate) struct ChildArgs {
-    /// The process id of `run`
-    #[arg(long)]
-    parent: u32,
-    /// The command and its arguments
-    #[arg(last = true, required = true, value_name = "COMMAND")]
-    command: Vec<OsString>,
-}
+const NAME: &str = "run-child";
 
 /// A command that starts this program again.
 pub(crate) fn this_program() -> io::Result<Command> {
@@ -49,11 +38,12 @@ pub(super) fn killed_with_parent(command: &[OsString]) -> Option<Command> {
 }
 
 /// Executes the command in this process. Returns only if that fails; `report` then gets the program and the error.
-pub(crate) fn become_command(
-    args: &ChildArgs,
+pub fn become_command(
+    expected_parent: u32,
+    command: &[OsString],
     report: fn(OsString, io::Error) -> ExitCode,
 ) -> ExitCode {
-    let Some((program, arguments)) = args.command.split_first() else {
+    let Some((program, arguments)) = command.split_first() else {
         return ExitCode::from(126);
     };
     #[cfg(target_os = "linux")]
@@ -62,11 +52,13 @@ pub(crate) fn become_command(
         // If the system refuses this, the command may outlive `run`, as on other systems.
         let _ = set_parent_process_death_signal(Some(Signal::KILL));
         let parent = getppid().map(|parent| parent.as_raw_nonzero().get().cast_unsigned());
-        if parent != Some(args.parent) {
+        if parent != Some(expected_parent) {
             // `run` died before the request was made.
             return ExitCode::from(137);
         }
     }
+    #[cfg(not(target_os = "linux"))]
+    let _ = expected_parent;
     fault_signals::unblock();
     let error = Command::new(program).args(arguments).exec();
     report(program.clone(), error)

@@ -1,10 +1,11 @@
 //! The user's command, together with the processes that it starts, for `run`, `fake` and `test`.
 
-pub(crate) mod child;
+pub mod child;
 mod fault_signals;
-pub(crate) mod signals;
+pub mod signals;
 pub(crate) mod sockets;
-pub(crate) mod tree;
+pub mod suspend;
+pub mod tree;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -23,7 +24,7 @@ use tokio::signal::unix::{self, SignalKind};
 use tree::Entry;
 
 /// The running command and its descendants.
-pub(crate) struct Job {
+pub struct Job {
     command: Pid,
     /// Set when the command has ended. Its id may then be reused.
     status: Option<ExitStatus>,
@@ -41,7 +42,7 @@ pub(crate) struct Job {
 
 impl Job {
     /// `prepare` sets the streams and the environment, which must contain the text `mark`.
-    pub(crate) fn start(
+    pub fn start(
         command: &[OsString],
         mark: String,
         prepare: impl Fn(&mut Command) -> io::Result<()>,
@@ -84,7 +85,7 @@ impl Job {
     }
 
     /// Waits until the command itself ends. This is cancel safe.
-    pub(crate) async fn command_ended(&mut self) -> ExitStatus {
+    pub async fn command_ended(&mut self) -> ExitStatus {
         loop {
             self.reap();
             if let Some(status) = self.status {
@@ -95,7 +96,7 @@ impl Job {
     }
 
     /// Whether the command or a process that it has started still exists.
-    pub(crate) fn is_running(&mut self) -> bool {
+    pub fn is_running(&mut self) -> bool {
         let has_children = self.reap();
         if self.status.is_none() {
             true
@@ -111,7 +112,7 @@ impl Job {
     }
 
     /// Whether the system can find the descendants of the command at all.
-    pub(crate) fn knows_descendants(&self) -> bool {
+    pub fn knows_descendants(&self) -> bool {
         self.adopts_orphans || self.leads_group
     }
 
@@ -121,7 +122,7 @@ impl Job {
     }
 
     /// The processes of the job, as far as the system lists them.
-    pub(crate) fn processes(&self) -> Vec<Entry> {
+    pub fn processes(&self) -> Vec<Entry> {
         tree::descendants(|child| {
             !self.has_other_children
                 || (self.status.is_none() && child.id == self.command)
@@ -136,12 +137,12 @@ impl Job {
     }
 
     /// From now on, every child of this process belongs to the job.
-    pub(crate) fn claim_all_children(&mut self) {
+    pub fn claim_all_children(&mut self) {
         self.has_other_children = false;
     }
 
     /// Sends a signal to every process of the job, once.
-    pub(crate) fn send(&self, signal: Signal) {
+    pub fn send(&self, signal: Signal) {
         self.send_to(&self.processes(), signal);
     }
 
@@ -155,7 +156,7 @@ impl Job {
 
     /// Forwards a signal, unless the terminal has also sent it to the command. An interactive
     /// command gets it alone, any other together with its descendants in its process group.
-    pub(crate) fn forward(&self, signal: Signal, from_terminal: bool) {
+    pub fn forward(&self, signal: Signal, from_terminal: bool) {
         if self.leads_group || !from_terminal {
             let group = if self.leads_group { self.command } else { getpgrp() };
             let mut others = if io::stdin().is_terminal() { Vec::new() } else { self.processes() };

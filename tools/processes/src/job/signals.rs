@@ -15,10 +15,10 @@ use tokio::sync::mpsc::{self, UnboundedReceiver};
 use super::fault_signals;
 
 /// The signals that ask a job to end.
-pub(crate) const ENDING: [Signal; 4] = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT];
+pub const ENDING: [Signal; 4] = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT];
 
 /// The signals of job control: Ctrl-Z, and use of the terminal from the background.
-pub(crate) const SUSPENDING: [Signal; 3] = [Signal::TSTP, Signal::TTIN, Signal::TTOU];
+pub const SUSPENDING: [Signal; 3] = [Signal::TSTP, Signal::TTIN, Signal::TTOU];
 
 /// The signals whose meaning is up to the job.
 const USER_DEFINED: [Signal; 2] = [Signal::USR1, Signal::USR2];
@@ -37,9 +37,10 @@ fn fatal_signals() -> Vec<i32> {
 
 /// A signal that has arrived.
 #[derive(Clone, Copy)]
-pub(crate) enum Received {
+pub enum Received {
     /// It is forwarded.
     ForJob {
+        /// The signal to forward.
         signal: Signal,
         /// Whether the terminal has sent it, and so to the whole process group of `run`.
         from_terminal: bool,
@@ -50,21 +51,23 @@ pub(crate) enum Received {
 }
 
 impl Received {
-    pub(crate) fn number(self) -> i32 {
+    /// The number of the signal on this system.
+    pub fn number(self) -> i32 {
         match self {
             Received::ForJob { signal, .. } => signal.as_raw(),
             Received::Fatal(number) => number,
         }
     }
 
-    pub(crate) fn is_suspending(self) -> bool {
+    /// Whether it is one of [`SUSPENDING`].
+    pub fn is_suspending(self) -> bool {
         matches!(self, Received::ForJob { signal, .. } if SUSPENDING.contains(&signal))
     }
 }
 
 /// The signals that would end or suspend this process. Those that were ignored when it started, as
 /// with `nohup`, remain ignored.
-pub(crate) struct Signals {
+pub struct Signals {
     delivery: SignalDelivery<UnixStream, WithRawSiginfo>,
     pending: VecDeque<Received>,
     /// Closed until [`add_faults`](Self::add_faults).
@@ -74,7 +77,7 @@ pub(crate) struct Signals {
 
 impl Signals {
     /// Starts to listen. From now on these signals no longer end this process.
-    pub(crate) fn listen() -> io::Result<Signals> {
+    pub fn listen() -> io::Result<Signals> {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let (read, write) = UnixStream::pair()?;
         let write = write.into_std()?;
@@ -96,12 +99,12 @@ impl Signals {
     }
 
     /// Listens for these signals, too.
-    pub(crate) fn add(&self, signals: &[Signal]) -> io::Result<()> {
+    pub fn add(&self, signals: &[Signal]) -> io::Result<()> {
         signals.iter().try_for_each(|signal| self.add_number(signal.as_raw()))
     }
 
-    /// Listens for the [signals of faults](fault_signals), too.
-    pub(crate) fn add_faults(&mut self) -> io::Result<()> {
+    /// Listens for the signals of faults, such as SIGSEGV, too.
+    pub fn add_faults(&mut self) -> io::Result<()> {
         let (sender, receiver) = mpsc::unbounded_channel();
         self.faults = receiver;
         fault_signals::listen(sender)
@@ -112,7 +115,7 @@ impl Signals {
     }
 
     /// Waits for the next signal. This is cancel safe.
-    pub(crate) async fn next(&mut self) -> Received {
+    pub async fn next(&mut self) -> Received {
         loop {
             self.collect();
             if let Some(received) = self.pending.pop_front() {
@@ -129,13 +132,13 @@ impl Signals {
     }
 
     /// Discards pending requests to suspend, as the system does when a process continues.
-    pub(crate) fn discard_suspending(&mut self) {
+    pub fn discard_suspending(&mut self) {
         self.collect();
         self.pending.retain(|received| !received.is_suspending());
     }
 
     /// Whether a request to end has come that [`next`](Self::next) has not returned yet.
-    pub(crate) fn has_pending_ending(&mut self) -> bool {
+    pub fn has_pending_ending(&mut self) -> bool {
         self.collect();
         self.pending
             .iter()

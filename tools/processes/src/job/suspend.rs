@@ -11,19 +11,10 @@ use std::time::Duration;
 
 use rustix::process::{Signal, getppid, kill_process};
 
-use crate::servers::job::child;
-
-/// Options of the hidden subcommand `run-waker`.
-#[derive(clap::Args, Debug)]
-pub(crate) struct WakerArgs {
-    /// The process id of `run`
-    parent: u32,
-    /// The time after which it is continued
-    microseconds: u64,
-}
+use super::child;
 
 /// Suspends this process until it receives SIGCONT, but at most for `limit`.
-pub(super) fn suspend_for(limit: Duration) -> io::Result<()> {
+pub fn suspend_for(limit: Duration) -> io::Result<()> {
     let mut waker = child::this_program()?;
     waker.arg("run-waker").arg(std::process::id().to_string()).arg(limit.as_micros().to_string());
     waker.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -36,10 +27,10 @@ pub(super) fn suspend_for(limit: Duration) -> io::Result<()> {
 }
 
 /// Continues the parent process after the given time.
-pub(crate) fn wake_parent(args: &WakerArgs) -> ExitCode {
-    sleep(Duration::from_micros(args.microseconds));
+pub fn wake_parent(expected_parent: u32, after: Duration) -> ExitCode {
+    sleep(after);
     // Repeated, because the parent may not be suspended yet.
-    while let Some(parent) = getppid().filter(|_| parent_id() == args.parent) {
+    while let Some(parent) = getppid().filter(|_| parent_id() == expected_parent) {
         if kill_process(parent, Signal::CONT).is_err() {
             return ExitCode::FAILURE;
         }

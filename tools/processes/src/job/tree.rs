@@ -10,7 +10,7 @@ use std::{fmt, fs, iter};
 use rustix::process::{Pid, Signal, getpid, kill_process, test_kill_process};
 
 /// A row of the process table.
-pub(crate) struct Entry {
+pub struct Entry {
     pub(crate) id: Pid,
     pub(super) group: Option<Pid>,
     /// Its CPU time, and that of the children that it has waited for.
@@ -50,7 +50,8 @@ impl fmt::Display for Entry {
     }
 }
 
-pub(crate) fn parse_id(text: &str) -> Option<Pid> {
+/// Reads a process id, which must be positive.
+pub fn parse_id(text: &str) -> Option<Pid> {
     text.parse().ok().filter(|id| *id > 0).and_then(Pid::from_raw)
 }
 
@@ -92,7 +93,7 @@ pub(crate) fn descendants(select_child: impl Fn(&Entry) -> bool) -> Vec<Entry> {
 }
 
 /// Whether this process descends from `id`. Without `/proc`: whether `id` exists.
-pub(crate) fn may_descend_from(id: Pid) -> bool {
+pub fn may_descend_from(id: Pid) -> bool {
     if !is_readable() {
         return test_kill_process(id).is_ok();
     }

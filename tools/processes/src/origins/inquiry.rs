@@ -16,14 +16,14 @@ use tokio::time::sleep;
 
 use super::process::{Sender, eventually};
 use super::{Answer, go, jvm, node, parse, python};
-use crate::commands::test::worker::{Message, send};
+use crate::worker::{Message, send};
 
 /// How long a runtime gets to answer.
 pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 /// How long bytes that are under way get to arrive.
 const SETTLING: Duration = Duration::from_millis(2);
 
-pub(in crate::commands::test) struct Inquiry {
+pub(crate) struct Inquiry {
     /// Has the files that runtimes load, and their notes.
     folder: PathBuf,
     /// The request to ask about if only one can be.
@@ -35,36 +35,30 @@ pub(in crate::commands::test) struct Inquiry {
 }
 
 impl Inquiry {
-    pub(in crate::commands::test) fn new(
-        folder: PathBuf,
-        first: RequestId,
-    ) -> io::Result<Rc<Inquiry>> {
+    pub(crate) fn new(folder: PathBuf, first: RequestId) -> io::Result<Rc<Inquiry>> {
         python::install(&folder)?;
         node::install(&folder)?;
         Ok(Rc::new(Inquiry { folder, first, output: RefCell::default(), turn: Mutex::default() }))
     }
 
     /// Sets the variables with which a command can be asked.
-    pub(in crate::commands::test) fn prepare(&self, command: &mut Command) {
+    pub(crate) fn prepare(&self, command: &mut Command) {
         python::prepare(&self.folder, command);
         node::prepare(&self.folder, command);
         command.env("GOTRACEBACK", "all");
     }
 
     /// Takes note of the program's output, in which Go and the JVM print their stacks.
-    pub(in crate::commands::test) fn overhear(&self, bytes: &[u8]) {
+    pub(crate) fn overhear(&self, bytes: &[u8]) {
         self.output.borrow_mut().iter_mut().for_each(|output| output.extend(bytes));
     }
 
     /// Waits for an answer that is under way. A Go program gives it as it dies, which ends the run.
-    pub(in crate::commands::test) async fn finish(&self) {
+    pub(crate) async fn finish(&self) {
         drop(self.turn.lock().await);
     }
 
-    pub(in crate::commands::test) async fn answer(
-        self: Rc<Self>,
-        mut questions: mpsc::UnboundedReceiver<Question>,
-    ) {
+    pub(crate) async fn answer(self: Rc<Self>, mut questions: mpsc::UnboundedReceiver<Question>) {
         let mut senders = BTreeMap::new();
         let mut sources = jvm::Sources::default();
         while let Some(question) = questions.recv().await {

@@ -14,21 +14,17 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
 
-use leasehold_adversary::{Finding, Order, Origin, Player, Progress, RequestId, Results, Verdict};
+use leasehold_adversary::{Finding, Origin, RequestId};
 use serde::{Deserialize, Serialize};
 
-use super::player::Workers;
-use super::summary::Summary;
-use crate::exit::ExitStatus;
-use crate::report::Level;
-pub(super) use inquiry::Inquiry;
+pub(crate) use inquiry::Inquiry;
 
 /// So many requests of a finding are named in its short form, and are worth a run of their own.
-pub(super) const DECISIVE: usize = 3;
+pub const DECISIVE: usize = 3;
 
 /// What a run says about one of the requests that it was asked for.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Answer {
+pub enum Answer {
     /// `None` if the origin is uncertain.
     About(RequestId, Option<Origin>),
     /// Asking ends the program, so the run answers only for the first request of its list.
@@ -37,50 +33,21 @@ pub(super) enum Answer {
     Unsupported,
 }
 
-/// Adds origins to the first finding and the first error of a failed test, or with `--verbose` to all findings.
-pub(super) fn locate(workers: &Workers<'_>, summary: &Summary<'_>) -> Results {
-    let found = || summary.with(Verdict::Found);
-    let first = found().take(1).chain(found().find(|entry| entry.level() == Level::Error));
-    let first = first.filter(|_| summary.status() == ExitStatus::Failed);
-    let chosen = Vec::from_iter(
-        first.chain(found().filter(|_| summary.args.verbose)).map(|it| (it.hazard, it.scope)),
-    );
-    let mut results = summary.results.clone();
-    let outcomes = results
-        .outcomes
-        .iter_mut()
-        .filter(|(key, _)| cfg!(target_os = "linux") && chosen.contains(key));
-    let mut findings =
-        Vec::from_iter(outcomes.filter_map(|(_, outcome)| outcome.finding.as_deref_mut()));
-    let Some(undisturbed) = workers.undisturbed_order().filter(|_| !findings.is_empty()) else {
-        return results;
-    };
-
-    let is_serial = undisturbed.harness.takes_turns()
-        || summary.results.runs_collide
-        || summary.test.settings.jobs() == 1;
-    workers.show(Progress::Phase("source lines", findings.len()));
-    for batch in findings.chunks_mut(if is_serial { 1 } else { 2 }) {
-        thread::scope(|scope| {
-            for finding in batch {
-                let order = undisturbed.repeating(finding, summary.results.timeout);
-                scope.spawn(move || {
-                    locate_requests(workers, &order, finding, is_serial);
-                    workers.show(Progress::Done);
-                });
-            }
-        });
-    }
-    results
-}
-
-fn locate_requests(workers: &Workers<'_>, order: &Order, finding: &mut Finding, is_serial: bool) {
+/// Adds the origins of its requests to the timeline of a finding.
+///
+/// `inquire` plays a run that asks about the given requests, for as long as its second argument returns true for each
+/// answer. Unless `is_serial`, several such runs may be played at once.
+pub fn locate(
+    finding: &mut Finding,
+    is_serial: bool,
+    inquire: impl Fn(&[RequestId], &mut dyn FnMut(Answer) -> bool) + Sync,
+) {
     let moments = finding.timeline.requests_by_weight().into_iter().filter(|it| !it.is_minor);
     let wanted = Vec::from_iter(moments.filter_map(|moment| moment.request));
     let (sender, origins) = mpsc::channel();
     let play = &|wanted: &[RequestId], if_only_one: &mut dyn FnMut()| {
         let mut open = wanted.to_vec();
-        workers.inquire(order, wanted, |answer| {
+        inquire(wanted, &mut |answer| {
             match answer {
                 Answer::About(request, origin) => {
                     open.retain(|other| *other != request);

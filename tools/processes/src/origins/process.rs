@@ -10,7 +10,7 @@ use rustix::process::Pid;
 use tokio::time::sleep;
 
 use super::only;
-use crate::servers::job::{sockets, tree};
+use crate::job::{sockets, tree};
 
 const POLL: Duration = Duration::from_millis(2);
 /// How long the threads of a process get to fall asleep after a request.

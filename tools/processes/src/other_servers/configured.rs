@@ -2,45 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use super::OtherServer;
 use super::variable::{Wanted, in_variable};
-use crate::commands::test::address::pair;
-use crate::commands::test::selection::Test;
-use crate::commands::test::variables::{expand, is_replaced};
-use crate::exit::print_warning;
-use crate::input::read_text;
-use crate::secrets;
+use crate::address::pair;
+use crate::variables::{expand, is_replaced};
 
-/// Of a larger file, only the start is read.
-const MAX_BYTES: u64 = 1 << 20;
 /// Stands for what `test` will set. No value can have it.
 const OURS: &str = "\0";
 
 /// Variables from one place.
-pub(super) struct Source {
+pub struct Source {
     /// `None` for the environment.
     file: Option<PathBuf>,
     variables: BTreeMap<String, String>,
 }
 
-pub(super) fn sources(test: &Test) -> Vec<Source> {
-    let text = |text: OsString| text.to_string_lossy().into_owned();
-    let inherited = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
-    let variables =
-        inherited.filter(|(name, _)| !is_replaced(name)).chain(test.variables.clone()).collect();
-    // Some launchers let a file override the environment, so its `REDIS_URL` counts.
-    let files =
-        env_files(test).into_iter().map(|file| Source { variables: read(&file), file: Some(file) });
-    [Source { file: None, variables }].into_iter().chain(files).collect()
-}
-
-/// Libraries look upwards from the command's directory. This follows them to the top of the project or repository.
-fn env_files(test: &Test) -> Vec<PathBuf> {
-    let [start, root, here] = [test.directory(), Path::new(".").join(&test.root), ".".into()]
+/// The `.env` files that a command in `directory` may load. Libraries look upwards from there, and this follows them
+/// to the `root` of the project or the top of the repository.
+pub fn env_files(directory: &Path, root: &Path) -> Vec<PathBuf> {
+    let [start, root, here] = [directory.to_owned(), Path::new(".").join(root), ".".into()]
         .map(|folder| folder.canonicalize().unwrap_or(folder));
     let repository = start.ancestors().position(|folder| folder.join(".git").exists());
     let levels = repository.max(start.ancestors().position(|folder| folder == root)).unwrap_or(0);
@@ -51,28 +33,8 @@ fn env_files(test: &Test) -> Vec<PathBuf> {
     files.filter(|file| file.is_file()).collect()
 }
 
-fn read(file: &Path) -> BTreeMap<String, String> {
-    let mut bytes = Vec::new();
-    let problem =
-        match File::open(file).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes)) {
-            Ok(length) => (length as u64 > MAX_BYTES).then(|| "it has more than 1 MiB".to_owned()),
-            Err(error) => Some(error.to_string()),
-        };
-    if let Some(problem) = &problem {
-        print_warning(&format!(
-            "{} may name servers that `test` does not see: {problem}",
-            file.display()
-        ));
-    }
-    let decoded = problem.is_none().then(|| read_text(file).ok()).flatten();
-    let variables = parse(&decoded.unwrap_or_else(|| String::from_utf8_lossy(&bytes).into_owned()));
-    let words = variables.iter().map(|(name, value)| format!("{name}={value}").into());
-    secrets::remember(&Vec::from_iter(["--".into()].into_iter().chain(words)));
-    variables
-}
-
-/// The dialects differ, and a line that one of them refuses must not hide the others.
-fn parse(text: &str) -> BTreeMap<String, String> {
+/// Reads the variables of a `.env`. The dialects differ, and a line that one of them refuses must not hide the others.
+pub fn parse_env_file(text: &str) -> BTreeMap<String, String> {
     let assignments = text.split(['\n', '\r']).filter_map(|line| {
         let (start, value) =
             line.split_once(['=', ':']).filter(|(start, _)| !start.contains('#'))?;
@@ -91,6 +53,21 @@ fn parse(text: &str) -> BTreeMap<String, String> {
 }
 
 impl Source {
+    /// The variables that a command gets: those of this process that `test` does not replace, and those of the project
+    /// file.
+    pub fn of_environment(of_project: &BTreeMap<String, String>) -> Source {
+        let text = |text: OsString| text.to_string_lossy().into_owned();
+        let inherited = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
+        let variables =
+            inherited.filter(|(name, _)| !is_replaced(name)).chain(of_project.clone()).collect();
+        Source { file: None, variables }
+    }
+
+    /// The variables of a `.env`. Some launchers let such a file override the environment, so its `REDIS_URL` counts.
+    pub fn of_file(file: PathBuf, variables: BTreeMap<String, String>) -> Source {
+        Source { file: Some(file), variables }
+    }
+
     /// `None` also if it refers to an address of the test.
     fn value(&self, name: &str) -> Option<String> {
         let value = expand(self.variables.get(name)?, |other| {
@@ -102,16 +79,18 @@ impl Source {
         (!value.contains(OURS)).then_some(value)
     }
 
-    pub(super) fn has(&self, name: &str) -> bool {
+    /// Whether it sets this variable.
+    pub fn has(&self, name: &str) -> bool {
         self.variables.contains_key(name)
     }
 
     /// For the variable of a port, that of its host. Any other stands for itself.
-    pub(super) fn host_of<'a>(&'a self, name: &'a str) -> &'a str {
+    pub fn host_of<'a>(&'a self, name: &'a str) -> &'a str {
         pair::host_beside(name, &self.variables).unwrap_or(name)
     }
 
-    pub(super) fn servers_in(&self, name: &str, wanted: Wanted) -> Vec<OtherServer> {
+    /// The servers whose addresses are in the variable `name`.
+    pub fn servers_in(&self, name: &str, wanted: Wanted) -> Vec<OtherServer> {
         let beside = pair::port_beside(name, &self.variables);
         let port = beside.map_or(Some(String::new()), |name| self.value(name));
         let Some((value, port)) = self.value(name).zip(port) else { return Vec::new() };
@@ -127,7 +106,8 @@ impl Source {
         addresses.into_iter().map(server).collect()
     }
 
-    pub(super) fn servers(&self) -> impl Iterator<Item = OtherServer> {
+    /// The servers with data in all of its variables.
+    pub fn servers(&self) -> impl Iterator<Item = OtherServer> {
         self.variables.keys().flat_map(|name| self.servers_in(name, Wanted::WithData))
     }
 }
@@ -141,7 +121,7 @@ mod tests {
         let text = "# OLD=redis://old\r\nexport A = \"redis://a\" # main\nnot a line\nB: 'amqp://b'\n\
                     DB_HOST=c # shop\nDB_PORT=3307\nE=mysql://${DB_HOST}/shop\nF=redis://${REDIS_HOST}:${REDIS_PORT}\n\
                     G=redis://${REDIS_HOST}:1\nQUEUE_HOST=localhost\nQUEUE_PORT=${REDIS_PORT}";
-        let source = Source { file: Some(".env".into()), variables: parse(text) };
+        let source = Source { file: Some(".env".into()), variables: parse_env_file(text) };
         let found = Vec::from_iter(source.servers().map(|server| server.address.to_string()));
         assert_eq!(found, ["a:6379", "b:5672", "c:3307", "c:3306", "127.0.0.1:1"]);
     }
@@ -149,7 +129,7 @@ mod tests {
     #[test]
     fn a_port_is_found_beside_its_host_in_any_case() {
         let text = "POSTGRES_SERVER=a\nPOSTGRES_PORT=1\nRedis_Host=b\nREDIS_port=2\nredis_host=c\nredis_port=3";
-        let source = Source { file: Some(".env".into()), variables: parse(text) };
+        let source = Source { file: Some(".env".into()), variables: parse_env_file(text) };
         let found = source.servers().map(|server| (server.address.to_string(), server.is_redis));
         let expected = [("a:1", false), ("b:2", true), ("c:3", true)];
         assert_eq!(Vec::from_iter(found), expected.map(|(text, is_redis)| (text.into(), is_redis)));

@@ -1,7 +1,7 @@
 //! Decides which addresses in a variable are those of servers with data. Nothing else of the value is kept.
 
-use crate::commands::test::address::kinds::{is_among, kind_of, words};
-use crate::commands::test::address::{Address, Connection, Form, Written, connections};
+use crate::address::kinds::{is_among, kind_of, words};
+use crate::address::{Address, Connection, Form, Written, connections};
 
 const FILES: &str = "sqlite sqlite3 file filesystem memory";
 /// The last words of the names of variables that have an address.
@@ -10,9 +10,10 @@ const ADDRESS_WORDS: &str = "host hosts hostname pghost pghostaddr redishost add
 
 /// Which addresses are wanted.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub enum Wanted {
     /// Those of Redis, databases and brokers.
     WithData,
+    /// Those of any server.
     Any,
 }
 

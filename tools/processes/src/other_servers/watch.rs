@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 
 use rustix::process::{Pid, Signal};
 
-use crate::servers::job::sockets::{self, Socket};
-use crate::servers::job::tree::{self, send};
+use crate::job::sockets::{self, Socket};
+use crate::job::tree::{self, send};
 
 /// A worker has the proxies, and all other processes of its run descend from it.
-pub(in crate::commands::test) struct Watch {
+pub struct Watch {
     worker: Pid,
     /// Whether that process only keeps the virtual time, and its child has the proxies.
     is_tracer: bool,
@@ -19,7 +19,8 @@ pub(in crate::commands::test) struct Watch {
 }
 
 impl Watch {
-    pub(in crate::commands::test) fn new(worker: Pid, is_tracer: bool) -> Watch {
+    /// Watches the run of a worker. In virtual time, that process is a tracer.
+    pub(crate) fn new(worker: Pid, is_tracer: bool) -> Watch {
         Watch { worker, is_tracer, listeners: BTreeSet::new(), reported: BTreeSet::new() }
     }
 
@@ -36,7 +37,7 @@ impl Watch {
     }
 
     /// The servers outside the run to which it is connected now, each of them once.
-    pub(super) fn new_peers(&mut self) -> Vec<SocketAddr> {
+    pub fn new_peers(&mut self) -> Vec<SocketAddr> {
         let own = self.sockets();
         let mut outward: Vec<&Socket> =
             own.iter().filter(|it| self.has_new_peer(it, &own)).collect();
@@ -72,7 +73,7 @@ impl Watch {
     }
 
     /// Stops the worker too, so that none of its timers wakes the program.
-    pub(super) fn stop(&self) {
+    pub fn stop(&self) {
         let mut stopped = Vec::new();
         // A process may fork just before its signal.
         while let new @ [_, ..] =
@@ -83,12 +84,13 @@ impl Watch {
         }
     }
 
-    pub(super) fn resume(&self) {
+    /// Continues the processes after [`stop`](Self::stop).
+    pub fn resume(&self) {
         send(&self.processes(), Signal::CONT);
     }
 
     /// The program does nothing more, and the worker cleans up.
-    pub(super) fn kill(&self) {
+    pub fn kill(&self) {
         send(
             self.processes().get(1 + usize::from(self.is_tracer)..).unwrap_or_default(),
             Signal::KILL,

@@ -8,14 +8,13 @@ use rustix::process::Signal;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::stop;
-use crate::commands::test::copy::Crash;
-use crate::commands::test::daemon::{Daemon, Kind};
-use crate::commands::test::environment::Environment;
-use crate::commands::test::hooks::Commands;
-use crate::commands::test::load;
-use crate::commands::test::port::Port;
-use crate::commands::test::worker::system;
-use crate::exit::Failure;
+use crate::copy::Crash;
+use crate::daemon::{Daemon, Kind};
+use crate::environment::Environment;
+use crate::error::{Error, system};
+use crate::hooks::Commands;
+use crate::load;
+use crate::port::Port;
 
 /// A further instance may be idle while it starts for this long, beside three times the start of the first. One that
 /// waits for a file of the first would otherwise hold the test up for a minute.
@@ -34,7 +33,7 @@ impl Daemons {
         Daemons { commands, environment, all: Vec::new(), usual_start: Duration::ZERO }
     }
 
-    pub(super) fn port(&self, instance: usize) -> Result<Port, Failure> {
+    pub(super) fn port(&self, instance: usize) -> Result<Port, Error> {
         let number = self.environment.port(instance).map_err(system("choosing a port"))?;
         Ok(Port { number, allows_any_owner: self.commands.allows_any_port })
     }
@@ -49,11 +48,7 @@ impl Daemons {
     }
 
     /// Starts what is missing of an instance, and waits until it is ready.
-    pub(super) async fn start(
-        &mut self,
-        instance: usize,
-        runtime: &Runtime,
-    ) -> Result<(), Failure> {
+    pub(super) async fn start(&mut self, instance: usize, runtime: &Runtime) -> Result<(), Error> {
         let mut limits = self.commands.clone();
         if instance > 0 {
             limits.limit = limits.limit.min(IDLE_START + 3 * self.usual_start);
@@ -78,7 +73,7 @@ impl Daemons {
 
     /// Starts the first instance again. The connections of a web server that was killed keep its port for a minute, so
     /// one that does not ask for `SO_REUSEADDR` needs another.
-    async fn start_after_crash(&mut self, runtime: &Runtime) -> Result<(), Failure> {
+    async fn start_after_crash(&mut self, runtime: &Runtime) -> Result<(), Error> {
         let started = self.start(0, runtime).await;
         if started.is_ok() || self.missing(0).iter().all(|(kind, _)| *kind != Kind::Server) {
             return started;
@@ -88,7 +83,7 @@ impl Daemons {
     }
 
     /// Stops the programs that `is_meant` selects.
-    pub(super) async fn stop(&mut self, is_meant: impl Fn(&Daemon) -> bool) -> Result<(), Failure> {
+    pub(super) async fn stop(&mut self, is_meant: impl Fn(&Daemon) -> bool) -> Result<(), Error> {
         while let Some(index) = self.all.iter().position(&is_meant) {
             stop(&mut self.all[index].job).await?;
             let mut daemon = self.all.remove(index);
@@ -101,7 +96,7 @@ impl Daemons {
     }
 
     /// Checks that no other program has taken the port of a web server, which closes it while it reloads.
-    pub(super) fn check_ports(&self) -> Result<(), Failure> {
+    pub(super) fn check_ports(&self) -> Result<(), Error> {
         for server in self.all.iter().filter(|daemon| daemon.kind == Kind::Server) {
             self.port(server.instance)?
                 .check_owner(&server.job)
@@ -111,7 +106,7 @@ impl Daemons {
     }
 
     /// From now on, the output and the load of each instance belong to the copy with its number.
-    pub(super) fn report_to(&mut self, copies: &[CopyHandle]) -> Result<(), Failure> {
+    pub(super) fn report_to(&mut self, copies: &[CopyHandle]) -> Result<(), Error> {
         for daemon in &mut self.all {
             let file = self.environment.log_of_daemon(daemon.kind.name());
             let file = file.map_err(system("creating a temporary file"))?;
@@ -127,7 +122,7 @@ impl Daemons {
         (runtime, order): (&Runtime, &Order),
         copies: &[CopyHandle],
         mut crashes: UnboundedReceiver<Crash>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         if self.all.is_empty() {
             drop(crashes);
             return std::future::pending().await;

@@ -12,13 +12,12 @@ use rustix::process::Signal;
 use tokio::time::timeout;
 
 use super::{FINISHING, Session, stop};
-use crate::commands::test::daemon::{Daemon, Kind};
-use crate::commands::test::environment::{COPIES, Environment, Launch, shell};
-use crate::commands::test::load::{self, Load};
-use crate::commands::test::worker::system;
-use crate::exit::Failure;
-use crate::servers::command;
-use crate::servers::job::Job;
+use crate::command;
+use crate::daemon::{Daemon, Kind};
+use crate::environment::{COPIES, Environment, Launch, shell};
+use crate::error::{Error, system};
+use crate::job::Job;
+use crate::load::{self, Load};
 
 impl Session {
     /// The first copy whose command does not wait.
@@ -26,7 +25,7 @@ impl Session {
         &mut self,
         runtime: &Runtime,
         order: &Order,
-    ) -> Result<Option<usize>, Failure> {
+    ) -> Result<Option<usize>, Error> {
         let limits = Times::at_most(Duration::from_micros(order.timeout as u64));
         let other = self.commands.other.as_deref().map(shell);
         for (copy, command) in [self.command.clone()].into_iter().chain(other).enumerate() {
@@ -48,7 +47,7 @@ impl Session {
         runtime: &Runtime,
         limits: Times,
         stops_worker: bool,
-    ) -> Result<Option<Times>, Failure> {
+    ) -> Result<Option<Times>, Error> {
         self.restore(runtime, 1).await?;
         // The worker may still be tidying up when the command ends.
         self.was_cut_short = true;
@@ -100,7 +99,7 @@ fn start(
     command: &[OsString],
     environment: &Environment,
     endpoints: &Endpoints,
-) -> Result<Job, Failure> {
+) -> Result<Job, Error> {
     let output = &tempfile::tempfile().map_err(system("creating a temporary file"))?;
     let launch = Launch { name: COPIES[0], command, instance: 0, endpoints, output, exits: None };
     environment.start(&launch).map_err(|error| command::cannot_execute(command, &error.to_string()))

@@ -1,41 +1,7 @@
 //! `diagnose --node`: captures the commands of running servers.
-//!
-//! A server keeps what a monitor has not read, and evicts keys to make room for it. So each server has two
-//! threads that never wait for the analysis, the terminal or a disk: `reader` empties the `MONITOR`
-//! connection, and `watcher` polls `INFO` on another one and disconnects when `guard` sees a danger. The main
-//! thread takes their messages from the `queue` and gives them to the `recorder`.
-//!
-//! `deployment` finds the first servers. Further threads ask a `sentinel` or a `cluster` for new primaries and
-//! enter them in the `roster`, which also carries the `questions` of the analysis to the watchers.
 
 #[cfg(servers)]
 mod capture;
-#[cfg(servers)]
-mod cluster;
-#[cfg(servers)]
-mod control;
-#[cfg(servers)]
-mod deployment;
-#[cfg(servers)]
-mod guard;
-#[cfg(servers)]
-mod questions;
-#[cfg(servers)]
-mod queue;
-#[cfg(servers)]
-mod reader;
-#[cfg(servers)]
-mod recorder;
-#[cfg(servers)]
-mod roster;
-#[cfg(servers)]
-mod save;
-#[cfg(servers)]
-mod sentinel;
-#[cfg(servers)]
-mod server;
-#[cfg(servers)]
-mod watcher;
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -2,56 +2,24 @@
 //!
 //! They are found in its variables before it starts, and among its connections in the first run. None is contacted.
 
-mod configured;
 mod question;
-mod variable;
-mod watch;
+mod sources;
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use leasehold_adversary::Servers;
 use leasehold_history::words::list;
-use serde::Serialize;
+use leasehold_processes::address::Address;
+use leasehold_processes::other_servers::{OtherServer, Wanted, Watch};
 
-use super::address::Address;
 use super::selection::Test;
 use crate::exit::{Failure, print_notice, print_warning};
 use crate::layout::shell_argument;
-use variable::Wanted;
-pub(super) use watch::Watch;
 
 /// So many servers are named in a sentence. The JSON has all.
 const SHOWN: usize = 20;
-
-/// A server that `test` has not started, and that no option allows.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct OtherServer {
-    #[serde(serialize_with = "text_or_null")]
-    address: Address,
-    /// `None` if it was seen as a connection.
-    variable: Option<String>,
-    /// The `.env` that has the variable.
-    file: Option<String>,
-    #[serde(skip)]
-    is_redis: bool,
-}
-
-fn text_or_null<S: serde::Serializer>(address: &Address, out: S) -> Result<S::Ok, S::Error> {
-    (!address.host.is_empty()).then(|| address.to_string()).serialize(out)
-}
-
-impl fmt::Display for OtherServer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (&self.variable, &self.file) {
-            (Some(variable), Some(file)) => write!(f, "{} ({variable} in {file})", self.address),
-            (Some(variable), None) => write!(f, "{} ({variable})", self.address),
-            (None, _) => write!(f, "{} (connected)", self.address),
-        }
-    }
-}
 
 /// A sentence that names them, and what to do.
 pub(super) fn warning(servers: &[OtherServer]) -> Option<(String, String)> {
@@ -103,7 +71,7 @@ impl OtherServers {
     /// Those in the variables of its command.
     pub(super) fn configured(test: &Test, servers: &Servers) -> OtherServers {
         let settings = &test.settings;
-        let sources = configured::sources(test);
+        let sources = sources::of(test);
         let is_variable = |value: &str| sources.iter().any(|source| source.has(value));
         let (variables, addresses): (Vec<&String>, Vec<_>) =
             settings.allow_server.iter().partition(|value| is_variable(value));

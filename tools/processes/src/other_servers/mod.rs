@@ -1,0 +1,46 @@
+//! Finds the servers that a command may use beside those of the test. None of them is contacted.
+//!
+//! Before the command starts, a [`Source`] finds them in its variables. During a run, a [`Watch`] finds them among its
+//! connections.
+
+mod configured;
+mod variable;
+mod watch;
+
+use std::fmt;
+
+use serde::Serialize;
+
+use crate::address::Address;
+pub use configured::{Source, env_files, parse_env_file};
+pub use variable::Wanted;
+pub use watch::Watch;
+
+/// A server that `test` has not started, and that no option allows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct OtherServer {
+    /// Its host is empty for a Unix socket, or if the address cannot be read.
+    #[serde(serialize_with = "text_or_null")]
+    pub address: Address,
+    /// `None` if it was seen as a connection.
+    pub variable: Option<String>,
+    /// The `.env` that has the variable.
+    pub file: Option<String>,
+    /// Whether its port, its URL or the name of its variable shows that it is Redis.
+    #[serde(skip)]
+    pub is_redis: bool,
+}
+
+fn text_or_null<S: serde::Serializer>(address: &Address, out: S) -> Result<S::Ok, S::Error> {
+    (!address.host.is_empty()).then(|| address.to_string()).serialize(out)
+}
+
+impl fmt::Display for OtherServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.variable, &self.file) {
+            (Some(variable), Some(file)) => write!(f, "{} ({variable} in {file})", self.address),
+            (Some(variable), None) => write!(f, "{} ({variable})", self.address),
+            (None, _) => write!(f, "{} (connected)", self.address),
+        }
+    }
+}
