@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
+use leasehold_rig::procfs::Stat;
+
 use crate::job::Job;
 
 /// How often to ask.
@@ -66,7 +68,8 @@ fn threads_of(processes: &[String]) -> BTreeMap<String, Thread> {
                 break;
             }
             let time = ready_time(&read("schedstat"));
-            threads.insert(id, Thread { time, is_ready: is_ready(&read("stat")) });
+            let is_ready = Stat::read(format_args!("{process}/task/{id}")).is_some_and(is_ready);
+            threads.insert(id, Thread { time, is_ready });
             unvisited.extend(read("children").split_whitespace().map(str::to_owned));
         }
     }
@@ -84,9 +87,9 @@ fn ready_time(schedstat: &str) -> Duration {
     Duration::from_nanos(fields.filter_map(|field| field.parse::<u64>().ok()).sum())
 }
 
-/// Whether it runs, or waits for a CPU or the disk. Its name may contain parentheses.
-fn is_ready(stat: &str) -> bool {
-    stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with(['R', 'D']))
+/// Whether it runs, or waits for a CPU or the disk.
+fn is_ready(stat: Stat) -> bool {
+    matches!(stat.state, 'R' | 'D')
 }
 
 #[cfg(test)]

@@ -5,11 +5,12 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStderr, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::{OnceLock, mpsc};
 use std::time::Duration;
-use std::{fs, io, thread};
+use std::{io, thread};
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::now;
+use crate::procfs::Stat;
 
 /// How often to check whether a process has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -39,8 +40,7 @@ impl Process {
 
     /// Whether the process is stopped by SIGSTOP.
     pub fn is_stopped(&self) -> bool {
-        let stat = fs::read_to_string(format!("/proc/{}/stat", self.id()));
-        stat.is_ok_and(|stat| stat.contains(") T "))
+        Stat::read(self.id()).is_some_and(|stat| stat.state == 'T')
     }
 
     /// The exit status, or `None` while the process is running.

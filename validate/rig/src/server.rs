@@ -276,9 +276,9 @@ mod tests {
         assert!(eventually(|| server().is_some()));
         test.kill().unwrap();
         test.wait().unwrap();
-        let stat = format!("/proc/{}/stat", server().unwrap());
+        let server = server().unwrap();
         // A dead server may remain as a zombie process.
-        let dead = || fs::read_to_string(&stat).map_or(true, |stat| stat.contains(") Z "));
+        let dead = || crate::procfs::Stat::read(&server).is_none_or(|stat| stat.state == 'Z');
         assert!(eventually(dead));
     }
 

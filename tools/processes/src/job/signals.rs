@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
+use leasehold_rig::procfs::Status;
 use nix::libc;
 use rustix::process::Signal;
 use signal_hook::iterator::backend::SignalDelivery;
@@ -72,19 +73,19 @@ pub struct Signals {
     pending: VecDeque<Received>,
     /// Closed until [`add_faults`](Self::add_faults).
     faults: UnboundedReceiver<i32>,
-    ignored: u64,
+    /// That of this process before it had any of these handlers.
+    first_status: Status,
 }
 
 impl Signals {
     /// Starts to listen. From now on these signals no longer end this process.
     pub fn listen() -> io::Result<Signals> {
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let first_status = Status::read("self");
         let (read, write) = UnixStream::pair()?;
         let write = write.into_std()?;
         let delivery = SignalDelivery::with_pipe(read, write, WithRawSiginfo, [0_i32; 0])?;
         let faults = mpsc::unbounded_channel().1;
-        let ignored = ignored_in(&status);
-        let signals = Signals { delivery, pending: VecDeque::new(), faults, ignored };
+        let signals = Signals { delivery, pending: VecDeque::new(), faults, first_status };
         signals.add(&ENDING)?;
         signals.add(&USER_DEFINED)?;
         for number in fatal_signals() {
@@ -160,24 +161,6 @@ impl Signals {
     }
 
     fn is_ignored(&self, number: i32) -> bool {
-        self.ignored >> (number - 1) & 1 == 1
-    }
-}
-
-/// The signals that a process ignores, as a bit mask, from its `/proc/self/status`.
-fn ignored_in(status: &str) -> u64 {
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ignored_signals_are_read_from_proc_status() {
-        let status = "Name:\tx\nSigBlk:\t0000000000000002\nSigIgn:\t0000000000001001\n";
-        assert_eq!(ignored_in(status), 1 << 12 | 1);
-        assert_eq!(ignored_in(""), 0);
+        self.first_status.has_signal("SigIgn", number)
     }
 }

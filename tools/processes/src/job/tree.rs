@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::{fmt, fs, iter};
 
+use leasehold_rig::procfs::{Stat, Status};
 use rustix::process::{Pid, Signal, getpid, kill_process, test_kill_process};
 
 /// A row of the process table.
@@ -21,20 +22,8 @@ pub struct Entry {
 
 impl Entry {
     fn read(id: Pid) -> Option<Entry> {
-        let stat = fs::read(format!("/proc/{id}/stat")).ok()?;
-        let stat = String::from_utf8_lossy(&stat);
-        // The name may contain spaces and parentheses.
-        let (name, rest) = stat.split_once('(')?.1.rsplit_once(')')?;
-        let mut fields = rest.split_whitespace().skip(1).map(parse_id);
-        let times = rest.split_whitespace().skip(11).take(4);
-        let cpu_ticks = times.filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
-        Some(Entry {
-            id,
-            parent: fields.next()?,
-            group: fields.next()?,
-            cpu_ticks,
-            name: name.to_owned(),
-        })
+        let Stat { name, parent, group, cpu_ticks, .. } = Stat::read(id)?;
+        Some(Entry { id, parent: positive_id(parent), group: positive_id(group), cpu_ticks, name })
     }
 
     /// Whether the environment that the process started with contains `text`.
@@ -52,7 +41,11 @@ impl fmt::Display for Entry {
 
 /// Reads a process id, which must be positive.
 pub fn parse_id(text: &str) -> Option<Pid> {
-    text.parse().ok().filter(|id| *id > 0).and_then(Pid::from_raw)
+    positive_id(text.parse().ok()?)
+}
+
+fn positive_id(id: i32) -> Option<Pid> {
+    if id > 0 { Pid::from_raw(id) } else { None }
 }
 
 /// The `/proc` of another PID namespace would name the wrong processes.
@@ -103,11 +96,7 @@ pub fn may_descend_from(id: Pid) -> bool {
 
 /// Whether a process has been sent this signal, and has not handled it yet.
 pub(crate) fn is_pending(id: Pid, signal: Signal) -> bool {
-    let status = fs::read_to_string(format!("/proc/{id}/status")).unwrap_or_default();
-    let mask = status
-        .lines()
-        .find_map(|line| u64::from_str_radix(line.strip_prefix("ShdPnd:")?.trim(), 16).ok());
-    mask.is_some_and(|mask| mask >> (signal.as_raw() - 1) & 1 == 1)
+    Status::read(id).has_signal("ShdPnd", signal.as_raw())
 }
 
 /// Sends a signal to each of them that still exists.

@@ -35,8 +35,8 @@ pub(super) struct Sources(Option<Vec<PathBuf>>);
 
 /// With `-Xrs`, a JVM does not catch the signal, and would end.
 pub(super) fn runs(sender: &Sender) -> bool {
-    let caught = sender.status(sender.process, "SigCgt:").and_then(|mask| hex(&mask)).unwrap_or(0);
-    caught >> (Signal::QUIT.as_raw() - 1) & 1 == 1 && sender.read("maps").contains("/libjvm.so")
+    sender.status(sender.process).has_signal("SigCgt", Signal::QUIT.as_raw())
+        && sender.read("maps").contains("/libjvm.so")
 }
 
 pub(super) async fn origin(inquiry: &Inquiry, sender: &Sender, sources: &mut Sources) -> Found {
@@ -80,8 +80,8 @@ fn thread(text: &str) -> Option<(u32, Vec<&str>)> {
 
 /// How often a thread has fallen asleep, if it sleeps now.
 fn naps(sender: &Sender, thread: u32) -> Option<String> {
-    sender.status(thread, "State:").filter(|state| state.starts_with('S'))?;
-    sender.status(thread, "voluntary_ctxt_switches:")
+    sender.status(thread).field("State").filter(|state| state.starts_with('S'))?;
+    sender.status(thread).field("voluntary_ctxt_switches").map(str::to_owned)
 }
 
 /// The folders on the class path. Libraries come as archives.

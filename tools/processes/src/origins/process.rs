@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use leasehold_adversary::Ports;
+use leasehold_rig::procfs::Status;
 use rustix::process::Pid;
 use tokio::time::sleep;
 
@@ -73,17 +74,16 @@ impl Sender {
         files.filter_map(|file| file.file_name().to_str()?.parse().ok())
     }
 
-    /// The value of a line such as `SigCgt:` in the status of a thread.
-    pub(super) fn status(&self, thread: impl std::fmt::Display, field: &str) -> Option<String> {
-        let status = self.read(&format!("task/{thread}/status"));
-        status.lines().find_map(|line| Some(line.strip_prefix(field)?.trim().to_owned()))
+    pub(super) fn status(&self, thread: impl std::fmt::Display) -> Status {
+        Status::read(format_args!("{}/task/{thread}", self.process))
     }
 
     /// Lets the process come to rest, and returns the thread that waits for this connection alone, if there is one.
     pub(super) async fn waiting_thread(&self) -> Option<u32> {
         let look = || {
-            let is_awake =
-                |thread| self.status(thread, "State:").is_some_and(|state| !state.starts_with('S'));
+            let is_awake = |thread| {
+                self.status(thread).field("State").is_some_and(|state| !state.starts_with('S'))
+            };
             let is_at_rest = !self.list("task").any(is_awake);
             let waiter = only(self.list("task").filter(|thread| self.is_awaited_by(*thread)));
             (waiter.is_some() || is_at_rest).then_some(waiter)
