@@ -12,14 +12,10 @@ use leasehold::{Builder, Client};
 use leasehold_protocol::{Answer, Command, Input, NodeSet, Phase};
 use leasehold_record::{Line, Recording, ReplayStats, conform};
 use leasehold_tests::proxy::Proxy;
-use leasehold_tests::{Server, TIMEOUT, eventually, servers};
+use leasehold_tests::{Server, TIMEOUT, eventually, ms, servers};
 use leasehold_world::{Followed, follow};
 use proptest::prelude::*;
 use tokio::time::{sleep, timeout};
-
-fn ms(count: u64) -> Duration {
-    Duration::from_millis(count)
-}
 
 fn recordings(folder: &Path) -> Vec<Recording> {
     let files = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());

@@ -46,14 +46,11 @@ use std::time::Duration;
 
 use leasehold::testing::Nodes;
 use leasehold::testing::server::{Options, User};
+use leasehold_tests::ms;
 use tokio::time::{sleep, timeout};
 
 /// A client connects again within this time after a node has come back.
 const RECONNECT_TIME: Duration = ms(1_100);
-
-const fn ms(count: u64) -> Duration {
-    Duration::from_millis(count)
-}
 
 /// Waits until everything has happened that takes no time, such as the release of a dropped guard.
 async fn settle() {

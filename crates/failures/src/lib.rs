@@ -5,8 +5,10 @@
 //! `cli/src/commands/explain`, so that editing them rebuilds only the program.
 
 pub mod log;
+mod plural;
 mod table;
 
+pub use plural::counted;
 pub use table::LockFailure;
 
 macro_rules! failures {

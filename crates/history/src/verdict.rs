@@ -63,8 +63,8 @@ impl Report {
 
     /// What the verdict is based on.
     pub fn coverage(&self) -> String {
-        let commands = counted(self.nodes.iter().map(|node| node.requests).sum(), "command");
-        let mut text = format!("{commands} on {}", counted(self.nodes.len() as u64, "server"));
+        let commands = counted(self.nodes.iter().map(|node| node.requests).sum::<u64>(), "command");
+        let mut text = format!("{commands} on {}", counted(self.nodes.len(), "server"));
         let (first, last) = self.period();
         if first > 0 {
             text += &format!(" in {}", duration(last - first));
@@ -72,9 +72,9 @@ impl Report {
         if self.keys.is_empty() {
             return text;
         }
-        let leases = counted(self.keys.iter().map(|key| key.holds.count).sum(), "lease");
+        let leases = counted(self.keys.iter().map(|key| key.holds.count).sum::<u64>(), "lease");
         let at_least =
             if self.keys.iter().any(|stats| stats.key.contains('*')) { "at least " } else { "" };
-        format!("{leases} of {at_least}{}; {text}", counted(self.keys.len() as u64, "key"))
+        format!("{leases} of {at_least}{}; {text}", counted(self.keys.len(), "key"))
     }
 }

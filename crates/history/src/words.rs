@@ -1,5 +1,7 @@
 //! Durations, keys and lists as text.
 
+pub(crate) use leasehold_failures::counted;
+
 /// Microseconds, rounded for reading.
 pub fn duration(micros: i64) -> String {
     let (unit, size, decimals) = match micros.unsigned_abs() {
@@ -28,9 +30,4 @@ pub fn list(items: impl IntoIterator<Item = String>, limit: usize) -> String {
         0 => shown,
         more => format!("{shown} and {more} more"),
     }
-}
-
-/// "1 line", "3 lines". As in `leasehold-world`, on which this crate does not depend.
-pub(crate) fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -14,6 +14,7 @@
 //! allowed.
 
 use leasehold_protocol::Span;
+use leasehold_world::counted;
 
 use super::{Expected, Sweep, SweepCell, Table, base_settings, labels};
 
@@ -66,8 +67,7 @@ fn table(nodes: u8, ttls: std::ops::RangeInclusive<Span>, (dn, dc): (u8, u8)) ->
             cells.push(SweepCell { x, y, settings, expected });
         }
     }
-    let nodes = if nodes == 1 { "1 node".to_owned() } else { format!("{nodes} nodes") };
-    let title = format!("{nodes}, dn = {dn}, dc = {dc}");
+    let title = format!("{}, dn = {dn}, dc = {dc}", counted(nodes, "node"));
     Table { title, x_ticks: labels(margins), y_ticks: labels(ttls), cells }
 }
 

@@ -6,7 +6,7 @@
 #[macro_export]
 macro_rules! enum_table {
     (
-        $(#[$about:meta])* $Enum:ident, $column:ident: $Value:ty;
+        $(#[$about:meta])* $Enum:ident, $visibility:vis $column:ident: $Value:ty;
         $($(#[doc = $description:literal])* $variant:ident $name:literal, $value:expr;)+
     ) => {
         $crate::enum_table! {
@@ -15,7 +15,7 @@ macro_rules! enum_table {
         }
 
         impl $Enum {
-            fn $column(self) -> $Value {
+            $visibility fn $column(self) -> $Value {
                 match self { $($Enum::$variant => $value),+ }
             }
         }

@@ -31,7 +31,6 @@ pub mod narrate;
 pub mod node;
 mod observer;
 mod partial_order;
-mod plural;
 pub mod program;
 pub mod properties;
 pub mod reachability;
@@ -60,13 +59,12 @@ pub use conformance::{
 pub use effects::{Effects, Executed, Report, Violation, Violations};
 pub use failure::{Named, failure_of, is_due_to_one_server};
 pub use hashing::PortableHasher;
-pub use leasehold_failures::LockFailure;
+pub use leasehold_failures::{LockFailure, counted};
 pub use lifecycle::Lifecycle;
 pub use message::{Message, Pipe, Value};
 pub use message_tags::MessageTags;
 pub use narrate::narrate;
 pub use node::Node;
-pub use plural::counted;
 pub use properties::Property;
 pub use reachability::covered;
 pub use replay::{

@@ -1,10 +1,10 @@
 //! Replays traces: parses the steps and applies them to a world of the right size.
 
+use leasehold_failures::counted;
 use leasehold_protocol::{Micros, Ticks};
 
 use crate::effects::Effects;
 use crate::narrate::narrate;
-use crate::plural::counted;
 use crate::properties::Property;
 use crate::scope::Scope;
 use crate::step::{ParseStepError, Step};

@@ -16,10 +16,10 @@
 use std::fmt;
 use std::str::FromStr;
 
+use leasehold_failures::counted;
 use leasehold_protocol::{Micros, Ticks};
 use leasehold_record::is_blank_or_comment;
 
-use crate::plural::counted;
 use crate::properties::Property;
 use crate::scope::{Scope, ScopeError, Settings};
 use crate::time::WorldTime;

@@ -18,7 +18,7 @@ impl Planner<'_> {
             let is_sent = self.sends(row.role);
             // If no row of this kind shows the work, the first must say that its hazards are not checked.
             let is_hidden = !rows.iter().any(|other| other.role == row.role && other.shows_work);
-            for &answer in Answer::ALL {
+            for answer in Answer::ALL {
                 for share in [Share::All, Share::Majority, Share::Minority] {
                     let Choice { skip, number, .. } = row.choice;
                     let stall = row.stalls.first().copied();

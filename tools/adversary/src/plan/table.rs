@@ -1,50 +1,35 @@
 //! The dimensions of the table of faults: each kind of request, in each phase, gets each [`Answer`] at each [`Share`] of
 //! its servers.
 
+use leasehold_world::enum_table;
 use serde::Serialize;
 
 use crate::{Fault, Role};
 
-macro_rules! answers {
-    ($($answer:ident $fault:ident $words:literal,)*) => {
-        /// What becomes of a request on a lock.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-        #[serde(rename_all = "snake_case")]
-        pub enum Answer {
-            $(#[doc = $words] $answer,)*
-        }
-
-        impl Answer {
-            pub(crate) const ALL: &[Answer] = &[$(Answer::$answer,)*];
-
-            /// The fault that gives this answer.
-            pub(crate) fn fault(self) -> Fault {
-                match self { $(Answer::$answer => Fault::$fault,)* }
-            }
-
-            /// The words in a table.
-            pub fn words(self) -> &'static str {
-                match self { $(Answer::$answer => $words,)* }
-            }
-        }
-    };
+enum_table! {
+    /// What becomes of a request on a lock. `fault` is the fault that gives this answer.
+    Answer, pub(crate) fault: Fault;
+    DeniedForGood "denied for good", Fault::Steal;
+    Denied "denied once", Fault::Busy;
+    KeyMissing "key missing", Fault::Amnesia;
+    Error "error once", Fault::Refusal;
+    ErrorForGood "error for good", Fault::Refusal;
+    RequestLost "request lost", Fault::Reset;
+    ReplyLost "reply lost", Fault::ReplyLoss;
+    Slow "slow but in time", Fault::JustInTime;
+    LateReply "reply too late", Fault::ReplyDelay;
+    LateRequest "request too late", Fault::Overdue;
+    SilentForGood "silent for good", Fault::Partition;
+    ClosedForGood "closed for good", Fault::Down;
+    Refused "refused for 2s", Fault::ShortOutage;
+    RefusedForGood "refused for good", Fault::Outage;
 }
 
-answers! {
-    DeniedForGood Steal "denied for good",
-    Denied Busy "denied once",
-    KeyMissing Amnesia "key missing",
-    Error Refusal "error once",
-    ErrorForGood Refusal "error for good",
-    RequestLost Reset "request lost",
-    ReplyLost ReplyLoss "reply lost",
-    Slow JustInTime "slow but in time",
-    LateReply ReplyDelay "reply too late",
-    LateRequest Overdue "request too late",
-    SilentForGood Partition "silent for good",
-    ClosedForGood Down "closed for good",
-    Refused ShortOutage "refused for 2s",
-    RefusedForGood Outage "refused for good",
+impl Answer {
+    /// The words in a table.
+    pub fn words(self) -> &'static str {
+        self.name()
+    }
 }
 
 /// How many of a lock's servers give an answer.
