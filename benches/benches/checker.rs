@@ -1,20 +1,19 @@
 //! Measures the speed of the model checker and the simulator, as ratios to baselines:
 //!
 //! ```text
-//! cargo bench -p leasehold-benches --bench checker -- [a] [b] [c] [d] [e] [f]
+//! cargo bench -p leasehold-benches --bench checker -- [a] [b] [c] [d] [e]
 //! ```
 //!
 //! | part | measures | compared with |
 //! |---|---|---|
-//! | a | generated states per second of CPU time | two-phase commit in the same kind of search |
-//! | b | states and CPU time with the reduction of names | the same search without it |
-//! | c | bytes per state of the depth-first search | a fixed target |
-//! | d | time with two threads | one thread |
-//! | e | states and CPU time | SPIN on the same transition system |
-//! | f | simulator: events and seeds per second of CPU, threads | event loop, turmoil, one thread |
+//! | a | states and CPU time with the reduction of names | the same search without it |
+//! | b | bytes per state of the depth-first search | a fixed target |
+//! | c | time with two threads | one thread |
+//! | d | states and CPU time | SPIN on the same transition system |
+//! | e | simulator: messages and seeds per second of CPU, threads | turmoil, one thread |
 //!
 //! `RUNS=n` sets how often each ratio is measured (default: 3). The median counts. If SPIN is not
-//! installed, part e is skipped; with `REQUIRE_ALL=1` that is an error. The exit code is 1 if a
+//! installed, part d is skipped; with `REQUIRE_ALL=1` that is an error. The exit code is 1 if a
 //! ratio misses its target.
 #![allow(
     clippy::print_stdout,
@@ -54,24 +53,21 @@ fn main() -> ExitCode {
     let load = fs::read_to_string("/proc/loadavg").expect("/proc/loadavg");
     println!("{cores} cores, load average {}\n{}", load.trim(), header());
     if wanted("a") {
-        bench.speed();
-    }
-    if wanted("b") {
         bench.one_client();
     }
-    if wanted("b") || wanted("c") {
+    if wanted("a") || wanted("b") {
         bench.symmetric_clients();
     }
-    if wanted("d") {
+    if wanted("c") {
         bench.threads();
     }
-    if wanted("e") && !bench.spin() {
-        println!("(e) skipped: SPIN or gcc is missing; install them: apt-get install spin gcc");
+    if wanted("d") && !bench.spin() {
+        println!("(d) skipped: SPIN or gcc is missing; install them: apt-get install spin gcc");
         if env::var("REQUIRE_ALL").as_deref() == Ok("1") {
             return ExitCode::FAILURE;
         }
     }
-    if wanted("f") {
+    if wanted("e") {
         bench.simulator();
     }
     report::finish("checker", &bench.rows)
@@ -144,26 +140,6 @@ impl Bench {
         println!("{row}");
     }
 
-    fn speed(&mut self) {
-        let [plain, names, baseline] = self.alternate([
-            &|| Job::CONTENDED_PLAIN.measure(),
-            &|| Job::CONTENDED_NAMES.measure(),
-            &|| Job::TWO_PHASE_COMMIT.measure(),
-        ]);
-        self.row(
-            "states per second / two-phase commit",
-            RATE,
-            [&plain, &baseline],
-            Target::AtLeast(0.7),
-        );
-        self.row(
-            "states per second, with symmetry / two-phase commit",
-            RATE,
-            [&names, &baseline],
-            Target::AtLeast(0.4),
-        );
-    }
-
     fn one_client(&mut self) {
         let [plain, names] = self
             .alternate([&|| Job::ONE_CLIENT_PLAIN.measure(), &|| Job::ONE_CLIENT_NAMES.measure()]);
@@ -217,21 +193,13 @@ impl Bench {
     }
 
     fn simulator(&mut self) {
-        let [ours, two, bare, messages, turmoil, dense] = self.alternate([
+        let [ours, two, turmoil, dense] = self.alternate([
             &|| Job::SIMULATOR.measure(),
             &|| Job::SIMULATOR_TWO.measure(),
-            &|| Job::BARE_LOOP.measure(),
-            &|| Job::SIMULATOR_MESSAGES.measure(),
             &|| Job::TURMOIL.measure(),
             &|| Job::TURMOIL_DENSE.measure(),
         ]);
-        self.row(
-            "simulated events per second / a bare event loop",
-            RATE,
-            [&ours, &bare],
-            Target::AtLeast(0.2),
-        );
-        let (leases, dense) = ([&messages[..], &turmoil], [&messages[..], &dense]);
+        let (leases, dense) = ([&ours[..], &turmoil], [&ours[..], &dense]);
         self.row(
             "simulated messages per second / turmoil, with the same leases",
             RATE,

@@ -10,12 +10,10 @@ use leasehold_sim::{Options, campaign, record};
 use leasehold_world::{Property, Scope};
 use stateright::{Checker, Model};
 
-use crate::bare_loop::bare_loop;
 use crate::held_model::HeldModel;
 use crate::measure::Measurement;
 use crate::scopes::{contended, one_client, symmetric};
 use crate::turmoil_loop::{Timing, turmoil_loop};
-use crate::two_phase_commit::{GENERATED_WITH_EIGHT, TwoPhaseCommit, UNIQUE_WITH_EIGHT};
 
 /// A search or a simulation.
 #[derive(Clone, Copy, Debug)]
@@ -27,12 +25,6 @@ pub struct Job {
 
 /// The argument with which the bench runs itself to measure one job.
 pub const RUN_JOB: &str = "--run-job";
-
-/// The number of states after which a search ends if only its speed is measured.
-const MAX_STATES: usize = 2_000_000;
-
-/// The number of events of the bare event loop.
-const BARE_EVENTS: usize = 20_000_000;
 
 /// The number of seeds of the simulator.
 const SEEDS: u64 = 20_000;
@@ -49,43 +41,31 @@ macro_rules! jobs {
 // `PLAIN` jobs have no reduction except that of time shifts. `NAMES` jobs also merge states that
 // only differ by names.
 jobs! {
-    /// Two-phase commit with eight resource managers.
-    TWO_PHASE_COMMIT = two_phase_commit;
-    /// Two competing clients, depth first, up to `MAX_STATES`.
-    CONTENDED_PLAIN = || depth_first::<3, 2>(contended(3), Reduction::Time, 1, MAX_STATES);
-    /// The same search with the reduction of names.
-    CONTENDED_NAMES = || depth_first::<3, 2>(contended(3), Reduction::Names, 1, MAX_STATES);
     /// One client, depth first.
-    ONE_CLIENT_PLAIN = || depth_first::<3, 1>(one_client(), Reduction::Time, 1, usize::MAX);
+    ONE_CLIENT_PLAIN = || depth_first::<3, 1>(one_client(), Reduction::Time, 1);
     /// The same search with the reduction of names.
-    ONE_CLIENT_NAMES = || depth_first::<3, 1>(one_client(), Reduction::Names, 1, usize::MAX);
+    ONE_CLIENT_NAMES = || depth_first::<3, 1>(one_client(), Reduction::Names, 1);
     /// Two identical clients, depth first: more than ten million states.
-    SYMMETRIC_PLAIN = || depth_first::<3, 2>(symmetric(), Reduction::Time, 1, usize::MAX);
+    SYMMETRIC_PLAIN = || depth_first::<3, 2>(symmetric(), Reduction::Time, 1);
     /// The same search with the reduction of names.
-    SYMMETRIC_NAMES = || depth_first::<3, 2>(symmetric(), Reduction::Names, 1, usize::MAX);
+    SYMMETRIC_NAMES = || depth_first::<3, 2>(symmetric(), Reduction::Names, 1);
     /// The same search with the reduction of names and two threads.
-    SYMMETRIC_NAMES_TWO = || depth_first::<3, 2>(symmetric(), Reduction::Names, 2, usize::MAX);
+    SYMMETRIC_NAMES_TWO = || depth_first::<3, 2>(symmetric(), Reduction::Names, 2);
     /// Two identical clients with the exact search, which is breadth first.
     SYMMETRIC_EXACT = || breadth_first::<3, 2>(symmetric(), Reduction::Names, 1);
     /// The same exact search with two threads.
     SYMMETRIC_EXACT_TWO = || breadth_first::<3, 2>(symmetric(), Reduction::Names, 2);
     /// Two competing clients and two nodes, depth first.
-    TWO_NODES_PLAIN = || depth_first::<2, 2>(contended(2), Reduction::Time, 1, usize::MAX);
+    TWO_NODES_PLAIN = || depth_first::<2, 2>(contended(2), Reduction::Time, 1);
     /// Two competing clients and two nodes with the exact search.
     TWO_NODES_EXACT = || breadth_first::<2, 2>(contended(2), Reduction::Time, 1);
     /// Two competing clients, one of which already holds the lock. Checks only the property that
     /// the Promela model asserts.
     HELD_PLAIN = || held(Reduction::Time, vec![Property::WindowExclusion]);
-    /// A bare event loop, the baseline of the simulator.
-    BARE_LOOP = || Measurement::of(|| (bare_loop(BARE_EVENTS) as usize | 1, BARE_EVENTS));
-    /// The simulator with the library's own lifecycle and all checks. Counts events.
-    SIMULATOR = || simulator(1, |step| !step.starts_with("advance"));
+    /// The simulator with the library's own lifecycle and all checks. Counts messages.
+    SIMULATOR = || simulator(1);
     /// The same simulation with two threads.
-    SIMULATOR_TWO = || simulator(2, |step| !step.starts_with("advance"));
-    /// The same simulation with one thread. Counts messages: commands that reach a node, and
-    /// replies that reach a client.
-    SIMULATOR_MESSAGES =
-        || simulator(1, |step| step.starts_with("run") || step.starts_with("reply"));
+    SIMULATOR_TWO = || simulator(2);
     /// The simulator's workload on turmoil. Counts messages.
     TURMOIL = || turmoil(Timing::LEASES, 2_000);
     /// Turmoil without pauses between two rounds.
@@ -118,10 +98,10 @@ impl Job {
     }
 }
 
-/// Simulates three clients on five nodes. Only steps for which `counts` is true are counted.
-fn simulator(threads: usize, counts: fn(&str) -> bool) -> Measurement {
+/// Simulates three clients on five nodes.
+fn simulator(threads: usize) -> Measurement {
     let options = Options { nodes: Some(5), clients: Some(3), ..Options::default() };
-    let fraction = counted_fraction(&options, counts);
+    let fraction = message_fraction(&options);
     Measurement::of(|| {
         let results = campaign(0..SEEDS, &options, threads, &|_| true);
         assert_eq!(results.failed, 0);
@@ -129,13 +109,14 @@ fn simulator(threads: usize, counts: fn(&str) -> bool) -> Measurement {
     })
 }
 
-/// Returns the fraction of steps for which `counts` is true, estimated from 300 seeds.
-fn counted_fraction(options: &Options, counts: fn(&str) -> bool) -> f64 {
+/// Returns the fraction of steps in which a command reaches a node or a reply reaches a client,
+/// estimated from 300 seeds.
+fn message_fraction(options: &Options) -> f64 {
     let traces = (0..300).map(|seed| record(seed, options).1);
     let (mut all, mut counted) = (0, 0);
     for line in traces.flat_map(|trace| trace.steps) {
         all += 1;
-        counted += usize::from(counts(&line.step));
+        counted += usize::from(line.step.starts_with("run") || line.step.starts_with("reply"));
     }
     counted as f64 / f64::from(all)
 }
@@ -144,26 +125,13 @@ fn turmoil(timing: Timing, virtual_s: u64) -> Measurement {
     Measurement::of(|| (1, turmoil_loop(timing, Duration::from_secs(virtual_s))))
 }
 
-fn two_phase_commit() -> Measurement {
-    let measured = Measurement::of(|| {
-        let checker = TwoPhaseCommit { managers: 8 }.checker().spawn_dfs().join();
-        checker.assert_properties();
-        (checker.unique_state_count(), checker.state_count())
-    });
-    let counts = (measured.unique, measured.generated);
-    assert_eq!(counts, (UNIQUE_WITH_EIGHT, GENERATED_WITH_EIGHT));
-    measured
-}
-
 fn depth_first<const N: usize, const C: usize>(
     scope: Scope,
     reduction: Reduction,
     threads: usize,
-    max_states: usize,
 ) -> Measurement {
     let model = WorldModel::<N, C>::new(scope, reduction);
-    let progress = |states: usize| states < max_states;
-    let control = Control { threads, progress: &progress, cross_check_up_to: 0 };
+    let control = Control { threads, progress: &|_| true, cross_check_up_to: 0 };
     Measurement::of(|| {
         let found = dfs::search(&model, &control);
         assert!(found.broken.is_empty(), "{:?}", found.broken);

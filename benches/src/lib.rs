@@ -11,7 +11,6 @@
     reason = "a bench that cannot measure fails by panicking"
 )]
 
-pub mod bare_loop;
 pub mod held_model;
 pub mod job;
 pub mod library;
@@ -21,4 +20,3 @@ pub mod scopes;
 pub mod spin;
 pub mod table;
 pub mod turmoil_loop;
-pub mod two_phase_commit;

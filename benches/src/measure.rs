@@ -21,7 +21,7 @@ pub fn program() -> PathBuf {
 }
 
 /// The size and the cost of one search. For the simulator, `unique` is the number of seeds and
-/// `generated` the number of events.
+/// `generated` the number of messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Measurement {
     /// The number of distinct states.

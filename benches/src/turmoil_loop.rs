@@ -1,4 +1,4 @@
-//! Another baseline of the simulator: a similar workload on turmoil, which simulates hosts that run
+//! The baseline of the simulator: a similar workload on turmoil, which simulates hosts that run
 //! real async code. Three clients acquire, renew and release leases on five nodes. Each message is
 //! a datagram with a round number. There is no lock protocol, and there are no properties.
 
@@ -34,7 +34,7 @@ impl Timing {
         idle: Duration::from_millis(1_000),
         node_timeout: Duration::from_millis(500),
     };
-    /// Each round follows immediately, as in the bare event loop.
+    /// Each round follows immediately.
     pub const DENSE: Timing = Timing {
         renew_every: Duration::ZERO,
         renewals: 1_000,
