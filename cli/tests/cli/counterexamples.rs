@@ -85,22 +85,36 @@ fn every_mutant_is_killed_by_the_seed_in_the_table() {
     assert_eq!(rows, expected);
 }
 
+/// The traces whose pictures are committed although no page links them. `.gitignore` names them too.
+const GOLDEN: [&str; 2] =
+    ["exclusion-detached-touch-fifo-no-stray-message.trace", "deny-without-release.trace"];
+
 #[test]
 #[ignore = "slow"]
-fn every_diagram_is_up_to_date() {
+fn every_trace_can_be_drawn_and_the_committed_diagrams_are_up_to_date() {
     let directory = tempfile::tempdir().unwrap();
-    for folder in ["counterexamples", "mutants"] {
-        for (name, trace) in traces_in(folder) {
-            let diagram = reports().join(folder).join(name.replace(".trace", ".svg"));
-            let committed = fs::read_to_string(diagram).unwrap();
-            let current = directory.path().join(&name);
+    let mut golden = Vec::new();
+    for folder in ["counterexamples", "mutants", "topologies"] {
+        for (name, _) in traces_in(folder) {
             let path = reports().join(folder).join(&name);
+            let current = directory.path().join(&name);
             let args = [path.as_os_str(), "--svg".as_ref(), current.as_os_str()];
             let output = Command::new(binary()).arg("replay").args(args).output().unwrap();
-            assert_eq!(output.status.code(), Some(1), "{name}: {}", trace.steps.len());
-            assert!(committed == fs::read_to_string(current).unwrap(), "{name}");
+            assert_eq!(output.status.code(), Some(1), "{name}: {output:?}");
+            let current = fs::read_to_string(current).unwrap();
+            roxmltree::Document::parse(&current).unwrap_or_else(|error| panic!("{name}: {error}"));
+
+            let is_golden = GOLDEN.contains(&name.as_str());
+            if is_golden || folder == "topologies" {
+                let committed = fs::read_to_string(path.with_extension("svg")).unwrap();
+                assert!(committed == current, "the picture of {name} is out of date");
+            }
+            if is_golden {
+                golden.push(name);
+            }
         }
     }
+    assert_eq!(golden, GOLDEN);
 }
 
 /// The tutorial's picture is drawn by hand. Each of its parts names the step that it stands for.
