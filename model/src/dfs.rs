@@ -1,4 +1,8 @@
-//! The main search: stateright's depth-first search.
+//! The main search: stateright's depth-first search, made fast.
+//!
+//! It skips [recent states](crate::recent), and does not use the model's named properties, which
+//! stateright would look up one by one in every state. [`Findings`](crate::findings::Findings)
+//! checks them all in one call. `tests/model/plain_stateright.rs` compares the two ways.
 //!
 //! Stateright reports a search that hit one of its limits as done, so this sets no limits. To stop
 //! a search, the model stops returning successors, and the result is marked as truncated.

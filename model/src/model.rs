@@ -9,11 +9,15 @@ use leasehold_world::{Client, Faults, Property, Scope, Step, World};
 use stateright::Model;
 
 use crate::findings::Findings;
+use crate::named_properties::named_properties;
 
 /// The world with time in ticks.
 pub type TickWorld<const N: usize, const C: usize> = World<Ticks, N, C>;
 
 /// A world to search, in one scope.
+///
+/// Any checker of stateright can search it, as in `model.checker().spawn_bfs()`. For large scopes,
+/// [`dfs::search`](crate::dfs::search) gives the same verdicts faster.
 #[derive(Clone, Debug)]
 pub struct WorldModel<const N: usize, const C: usize> {
     /// The settings.
@@ -23,7 +27,7 @@ pub struct WorldModel<const N: usize, const C: usize> {
     /// Once set, no state has successors. This is the only way to stop stateright without it
     /// reporting the search as complete.
     pub halt: Arc<AtomicBool>,
-    /// The properties and coverage conditions that the search has met.
+    /// The properties and coverage conditions that the [fast search](crate::dfs) has met.
     pub findings: Arc<Findings>,
 }
 
@@ -98,7 +102,7 @@ impl<const N: usize, const C: usize> WorldModel<N, C> {
         self.canonicalize(next);
     }
 
-    /// The properties that apply to this scope.
+    /// The properties that apply to this scope. `Model::properties(&model)` has them in stateright's form.
     pub fn properties(&self) -> impl Iterator<Item = Property> + '_ {
         Property::ALL.into_iter().filter(|property| property.applies(&self.scope))
     }
@@ -121,5 +125,9 @@ impl<const N: usize, const C: usize> Model for WorldModel<N, C> {
     #[inline(always)]
     fn next_state(&self, state: &Self::State, step: Self::Action) -> Option<Self::State> {
         Some(self.step(state, step))
+    }
+
+    fn properties(&self) -> Vec<stateright::Property<Self>> {
+        named_properties(self)
     }
 }

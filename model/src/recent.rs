@@ -85,7 +85,8 @@ impl<M: Model<State: Hash>> Model for WithoutRecent<M> {
         next.map(|state| Hashed { state, fingerprint })
     }
 
-    /// A property that never fails: stateright would end the search if all were decided.
+    /// In place of the properties of `M`, one that calls `check` and never fails: stateright would
+    /// end the search if all were decided.
     fn properties(&self) -> Vec<Property<Self>> {
         vec![Property::always("every state is checked", |this: &Self, at: &Self::State| {
             (this.check)(&this.model, &at.state);

@@ -1,19 +1,17 @@
 //! `leasehold explore`: shows the states of a small scope in a browser, with stateright's Explorer.
 //!
-//! The model is that of `check`, in a readable form: steps and states are described in words, every
-//! property is listed separately, and the path so far is drawn as a diagram.
+//! The model is that of `check`, in a readable form: steps and states are described in words, and
+//! the path so far is drawn as a diagram.
 
+use std::borrow::Borrow;
 use std::hash::{Hash, Hasher};
 use std::net::{SocketAddr, TcpListener};
 
 use leasehold_model::scopes::{Overrides, ScopeName};
-use leasehold_model::{Reduction, TickWorld, WorldModel};
+use leasehold_model::{Reduction, TickWorld, WorldModel, named_properties};
 use leasehold_protocol::{Extend, Mutant, Ticks, Transport};
 use leasehold_world::trace::Line;
-use leasehold_world::{
-    ClientSet, Lifecycle, Property, PropertySet, Scope, Step, Trace, WorldTime, covered, describe,
-    narrate,
-};
+use leasehold_world::{Lifecycle, Scope, Step, Trace, WorldTime, describe, narrate};
 use stateright::{Checker, Model, Path};
 
 use crate::exit::{ExitStatus, Failure, print_line};
@@ -127,35 +125,16 @@ impl<const N: usize, const C: usize> std::fmt::Debug for Described<N, C> {
     }
 }
 
-/// Whether property number `K` holds.
-fn holds<const K: usize, const N: usize, const C: usize>(
-    model: &ExplorerModel<N, C>,
-    state: &Described<N, C>,
-) -> bool {
-    Property::ALL.get(K).is_none_or(|property| property.holds(&state.0, &model.0.scope))
+impl<const N: usize, const C: usize> Borrow<WorldModel<N, C>> for ExplorerModel<N, C> {
+    fn borrow(&self) -> &WorldModel<N, C> {
+        &self.0
+    }
 }
 
-/// Whether the state covers the situation of property number `K`.
-fn covers<const K: usize, const N: usize, const C: usize>(
-    model: &ExplorerModel<N, C>,
-    state: &Described<N, C>,
-) -> bool {
-    let wanted = PropertySet::from_bits(1 << K);
-    !covered(wanted, ClientSet::ALL, &state.0, &model.0.scope).is_empty()
-}
-
-/// Stateright accepts only plain functions as conditions, not closures. So the number of the
-/// property is a constant parameter of the function, and this macro lists one function for each.
-macro_rules! for_each_property {
-    ($condition:ident) => {
-        for_each_property!($condition: 0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23
-            24 25 26 27 28 29 30 31 32)
-    };
-    ($condition:ident: $($number:literal)+) => {
-        Property::ALL.into_iter().zip([
-            $($condition::<$number, N, C> as fn(&Self, &Described<N, C>) -> bool),+
-        ])
-    };
+impl<const N: usize, const C: usize> Borrow<TickWorld<N, C>> for Described<N, C> {
+    fn borrow(&self) -> &TickWorld<N, C> {
+        &self.0
+    }
 }
 
 impl<const N: usize, const C: usize> Model for ExplorerModel<N, C> {
@@ -197,20 +176,14 @@ impl<const N: usize, const C: usize> Model for ExplorerModel<N, C> {
     }
 
     fn properties(&self) -> Vec<stateright::Property<Self>> {
-        let applies = |(property, _): &(Property, _)| property.applies(&self.0.scope);
-        let always = for_each_property!(holds).filter(applies);
-        let always =
-            always.map(|(property, holds)| stateright::Property::always(property.name(), holds));
-        let sometimes =
-            for_each_property!(covers).filter(applies).filter_map(|(property, covers)| {
-                Some(stateright::Property::sometimes(property.situation()?, covers))
-            });
-        always.chain(sometimes).collect()
+        named_properties::<Self, N, C>(self)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use leasehold_world::{Property, PropertySet};
+
     use super::*;
 
     #[test]
