@@ -7,6 +7,7 @@ mod calls;
 mod descriptions;
 mod failovers;
 mod fencing;
+mod plain_stateright;
 mod progress;
 mod reductions;
 mod rivals;
