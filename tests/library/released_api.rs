@@ -43,6 +43,7 @@ macro_rules! implements {
 // After the macro, which they use.
 mod b36f5d9;
 mod protocol;
+mod simulated_server;
 mod v0_1_1;
 mod v0_1_3;
 mod v0_1_4;
