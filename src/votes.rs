@@ -330,14 +330,16 @@ impl VotesBuilder<'_> {
         let left_out = |node: &Node| round.is_open() && node.lacks(needs);
         let lacking = nodes_where(self.nodes, left_out).without(round.asked);
         let lacks_permission = !lacking.is_empty();
-        let vote = |(node, at): (&Node, u8)| match node.missing_for(needs) {
-            Some(missing) if lacking.contains(at) => Vote::NotSent { why: missing.explained() },
-            Some(_) | None => match self.vote(config, round, node, at) {
-                Vote::Busy if lacks_permission && round.asked.is_empty() => {
-                    Vote::NotSent { why: "too few of the other nodes can be used".to_owned() }
-                }
-                vote => vote,
-            },
+        let vote = |(node, at): (&Node, u8)| {
+            if let Some(missing) = node.missing_for(needs).filter(|_| lacking.contains(at)) {
+                return Vote::NotSent { why: missing.explained() };
+            }
+            let vote = self.vote(config, round, node, at);
+            // A node that could have been asked was not, because the others leave no majority.
+            if vote == Vote::Busy && lacks_permission && round.asked.is_empty() {
+                return Vote::NotSent { why: "too few of the other nodes can be used".to_owned() };
+            }
+            vote
         };
         let votes: Box<[Vote]> = self.nodes.iter().zip(0..).map(vote).collect();
         let excluded_by = |problem: fn(&Node, &Vote, Micros) -> bool| {

@@ -121,11 +121,9 @@ struct Trial<'a> {
 
 impl Trial<'_> {
     fn builder(&self) -> Builder {
-        match self.usage {
-            Use::Database => builder(&format!("{}&db=3", self.url)),
-            Use::Replicas => builder(self.url).replicas(1).node_timeout(LONG_TTL / 4),
-            _ => builder(self.url).wake_up(self.usage == Use::WakeUp),
-        }
+        let database = if self.usage == Use::Database { "&db=3" } else { "" };
+        let builder = builder(&format!("{}{database}", self.url)).node_timeout(LONG_TTL / 4);
+        builder.replicas((self.usage == Use::Replicas).into()).wake_up(self.usage == Use::WakeUp)
     }
 
     /// Returns the error of the call that was refused.

@@ -38,7 +38,7 @@ pub(super) fn gap(results: &Results) -> Option<String> {
     let count = counted(missed.count(), "fault");
     Some(format!(
         "{count} had no run that counts, such as \"{}\" at {}",
-        first.answer.words(),
+        first.answer.name(),
         first.request()
     ))
 }
@@ -69,7 +69,7 @@ pub(super) fn add_to(report: &mut Report<()>, results: &Results) {
 
 /// The cells of one answer.
 fn line(cells: &[(Cell, CellResult)]) -> Vec<String> {
-    let mut line = vec![cells[0].0.answer.words().to_owned()];
+    let mut line = vec![cells[0].0.answer.name().to_owned()];
     let mut why = BTreeSet::new();
     for (_, result) in cells {
         line.push(match result {

@@ -25,13 +25,6 @@ enum_table! {
     RefusedForGood "refused for good", Fault::Outage;
 }
 
-impl Answer {
-    /// The words in a table.
-    pub fn words(self) -> &'static str {
-        self.name()
-    }
-}
-
 /// How many of a lock's servers give an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
