@@ -1,6 +1,6 @@
 //! A backup that only one machine runs at a time, with the blocking API.
 //!
-//! `cargo run --example backup -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`
+//! `cargo run -p leasehold-examples --example backup -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints what it does")]
 
 use std::process::ExitCode;

@@ -1,6 +1,6 @@
 //! A cron job that many hosts start at the same time, but only one of them runs.
 //!
-//! `cargo run --example cron -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`
+//! `cargo run -p leasehold-examples --example cron -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`
 //!
 //! The hosts do not start at exactly the same moment. If a job took one second, a host that starts
 //! two seconds later would run it again. So the lock stays taken for as long as the start

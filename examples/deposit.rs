@@ -1,7 +1,7 @@
 //! Adds money to an account in Redis. If this process is paused for so long that its lock expires and
 //! another process has accessed the account, Redis rejects the late write.
 //!
-//! `cargo run --example deposit -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`. The account is on
+//! `cargo run -p leasehold-examples --example deposit -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`. The account is on
 //! the first server. `fencing/deposit.sh` does the same with PostgreSQL.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints what it does")]
 

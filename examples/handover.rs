@@ -1,6 +1,6 @@
 //! A new version of a service takes the lock over from the old one, and nobody gets it in between.
 //!
-//! `cargo run --example handover -- redis://10.0.0.1` works until Ctrl-C, and then prints a ticket.
+//! `cargo run -p leasehold-examples --example handover -- redis://10.0.0.1` works until Ctrl-C, and then prints a ticket.
 //! With that in the variable `TICKET`, the next process continues.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints what it does")]
 

@@ -2,7 +2,7 @@
 //! crashes, another one takes over. After Ctrl-C another one takes over at once. Those that wait tell
 //! who leads.
 //!
-//! `cargo run --example leader -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`
+//! `cargo run -p leasehold-examples --example leader -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints what it does")]
 
 use std::process::ExitCode;

@@ -1,7 +1,7 @@
 //! Transfers money between two accounts. One lock covers both accounts, so that two transfers in
 //! opposite directions cannot deadlock.
 //!
-//! `cargo run --example transfer -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`
+//! `cargo run -p leasehold-examples --example transfer -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints what it does")]
 
 use std::cell::Cell;

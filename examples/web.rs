@@ -1,7 +1,7 @@
 //! A web service that processes each order only once at a time, even with many instances of the
 //! service. A request for an order that is being processed gets the status 409 and can be repeated.
 //!
-//! `cargo run --example web -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`, then
+//! `cargo run -p leasehold-examples --example web -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`, then
 //! `curl -X POST http://127.0.0.1:8080/orders/42`. The variable `LISTEN` sets another address.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints what it does")]
 

@@ -1,4 +1,4 @@
-//! The known differences between `world/` and real servers. The random sequences avoid them.
+//! The known differences between `model/world` and real servers. The random sequences avoid them.
 
 use leasehold::conformance::{Capabilities, LeaseCommands};
 use leasehold_protocol::{Answer, Command, Extend, Micros};

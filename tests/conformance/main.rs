@@ -1,4 +1,4 @@
-//! Compares the node of `world/` with real servers: random operations must give the same replies
+//! Compares the node of `model/world` with real servers: random operations must give the same replies
 //! and leave the same keys, to the millisecond. The simulated server of `leasehold::testing` is
 //! compared in the same way. See `docs/internals/conformance.md`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "these are tests")]
