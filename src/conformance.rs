@@ -8,7 +8,7 @@ use redis::{RedisConnectionInfo, Value};
 use crate::connect_error::NodeError;
 pub use crate::connect_error::explain_reply;
 use crate::key::Key;
-pub use crate::net::capabilities::{Capabilities, MissingPermission};
+pub use crate::net::capabilities::{Capabilities, MissingPermission, counter_pattern, key_pattern};
 pub use crate::net::handshake::ServerInfo;
 pub use crate::net::probes::commands_of_scripts;
 use crate::net::{handshake, resp};

@@ -71,6 +71,21 @@ impl fmt::Display for MissingPermission {
     }
 }
 
+/// The ACL pattern for a key. A `?` stands for each character that a pattern or a shell would read otherwise.
+pub fn key_pattern(key: &str) -> String {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || ":_-./@+=".contains(it);
+    // To a pattern, a character is as many bytes as it has in UTF-8.
+    let pattern = |it: char| if is_plain(it) { it.to_string() } else { "?".repeat(it.len_utf8()) };
+    format!("~{}", key.chars().map(pattern).collect::<String>())
+}
+
+/// The ACL pattern for this counter of fencing tokens, and for those of other hash slots. A server refuses to add
+/// it to a user who has `~*`.
+pub fn counter_pattern(counter: &str) -> String {
+    let without_tag = counter.rsplit_once(":{").filter(|_| counter.ends_with('}'));
+    key_pattern(without_tag.map_or(counter, |(name, _)| name)) + "*"
+}
+
 /// What users lose without a feature.
 pub(crate) fn loss_without(feature: Feature) -> &'static str {
     match feature {

@@ -12,7 +12,7 @@ use crate::connect_error::NodeError;
 use crate::key::Key;
 use crate::lookup::Query;
 use crate::metrics;
-use crate::net::capabilities::{Capabilities, MissingPermission};
+use crate::net::capabilities::{Capabilities, MissingPermission, counter_pattern};
 use crate::net::connection::{Connection, ConnectionEvent};
 use crate::net::handshake::ServerInfo;
 use crate::net::probes::Probes;
@@ -262,7 +262,13 @@ impl Node {
         }
         let mut text = resp::text_without_arguments(reply);
         if let Some(counter) = counter {
-            text += &format!(" (XADD on {counter}, the counter for fencing tokens)");
+            text += &format!(" (XADD on {counter}, the counter for fencing tokens");
+            if text.starts_with("NOPERM") {
+                let (rules, keys) =
+                    (Feature::Fencing.portable_way().needs, counter_pattern(counter));
+                text += &format!(", needs {rules} and {keys} or all keys");
+            }
+            text += ")";
         }
         self.report_refusal(command, text);
     }

@@ -75,7 +75,7 @@ fn the_least_permissions_are_enough() {
     assert!(!doctor(&url, "", 0, "NO LOCK WAS TRIED").contains("Suitable"));
     doctor(&url, "--prefix other:", 5, "may not access");
     doctor(&url, "--key shop:1", 0, LOCKED);
-    doctor(&url, "--prefix shop:", 0, "`ACL SETUSER app +xadd`");
+    doctor(&url, "--prefix shop:", 0, "`ACL SETUSER app +xadd`, and `~leasehold:fencing*`");
     run(&server, "ACL SETUSER app +xadd");
     doctor(&url, "--prefix shop:", 0, "another --internal-prefix");
     doctor(&url, "--prefix shop: --internal-prefix shop:", 0, "Fencing tokens would work");

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use leasehold::conformance::counter_pattern;
 use leasehold_protocol::permissions::{Feature, Needs};
 use leasehold_tests::command::{Ended, leasehold};
 use leasehold_tests::permissions::{
@@ -46,6 +47,8 @@ fn the_generated_page_of_permissions_is_up_to_date() {
     fill("| any | `", &rules_for(Needs::ORDINARY.to_start()), "`");
     fill("| Valkey 9.0 and later | `", &Feature::Renew.ways()[0].needs.to_string(), "`");
     fill("only the hash of its script with `", &rules_for([Feature::CachedScript]), "`");
+    let keys = counter_pattern("leasehold:fencing");
+    fill("tokens](fencing.md) | `", &format!("{} {keys}", rules_for([Feature::Fencing])), "`");
     for (purpose, feature) in ROWS {
         let newer = feature.ways().iter().filter(|way| !way.is_portable());
         let ways = std::iter::once(feature.portable_way()).chain(newer.copied());
@@ -57,7 +60,7 @@ fn the_generated_page_of_permissions_is_up_to_date() {
 
 /// Runs `doctor`, and returns its exit code and the rules that it advises for its errors.
 fn doctor(url: &str) -> (i32, String) {
-    let ended = run(&["doctor", "--json", "--for", "10ms", "--node", url]);
+    let ended = run(&["doctor", "--json", "--for", "10ms", "--key", "job", "--node", url]);
     let report: Value = serde_json::from_str(&ended.stdout).unwrap();
     let errors = report["findings"].as_array().unwrap().iter().filter(|it| it["level"] == "error");
     let rules = errors.map(|error| {
@@ -95,6 +98,30 @@ fn doctor_agrees_with_run_and_its_advice_suffices() {
                 assert_eq!((doctor(&url).0, job().code), (0, 0), "{program:?} {rules:?} {advised}");
             }
             assert_eq!(server.query::<u64>(&["DBSIZE"]), 0);
+        }
+    }
+}
+
+/// The probes of a client do not know its keys, but `doctor --key` does.
+#[test]
+#[ignore = "needs other programs"]
+fn doctor_finds_rules_that_hold_only_for_other_keys() {
+    for program in programs().filter(|program| *program != Program::Redis6_2) {
+        let server = Server::start_program(program);
+        for rules in ["%W~job ~job:* +@all", "~job* +set (+@all ~cache:*)"] {
+            let url = create_user(&server, rules);
+            let (code, advised) = doctor(&url);
+            if code == 0 {
+                // Valkey can lock without reading a key in a script.
+                assert_eq!(program, Program::Valkey9_1, "{rules}");
+                continue;
+            }
+            permit(&server, &advised);
+            assert_ne!(
+                doctor(&url).1,
+                advised,
+                "{program:?} {rules}: the advice has changed nothing"
+            );
         }
     }
 }

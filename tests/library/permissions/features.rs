@@ -66,7 +66,7 @@ impl Permitted {
             "delifeq lock:x v",
             "delex lock:x IFEQ v",
             "msetex 1 lock:x v XX",
-            "xadd lock:x NOMKSTREAM * a b",
+            "xadd leasehold:fencing:x NOMKSTREAM * a b",
             "wait 0 1",
             "publish leasehold:released:x v",
             "select 0",
@@ -173,7 +173,7 @@ impl Trial<'_> {
         call.await.map_err(|error| {
             let error = error.to_string();
             // These two follow the `SET`, which is then released.
-            let is_later_command = error.contains("'xadd'") || error.contains("'wait'");
+            let is_later_command = error.contains("XADD on") || error.contains("'wait'");
             assert!(is_later_command || self.changes() == before, "{:?}: {error}", self.usage);
             error
         })
@@ -236,7 +236,10 @@ impl Trial<'_> {
 
 /// The rules that an error names: the library's own, or the command that the server has refused.
 fn rules_in(error: &str) -> Vec<String> {
-    let words = error.split([' ', ')', ':']).filter(|word| word.starts_with('+'));
+    let words = error
+        .split([' ', ')'])
+        .map(|word| word.trim_end_matches(':'))
+        .filter(|word| word.starts_with(['+', '~']));
     let rules: Vec<String> = words.map(str::to_owned).collect();
     let refused = error.split('\'').nth(1).map(|command| format!("+{command}"));
     if rules.is_empty() { Vec::from_iter(refused) } else { rules }
@@ -256,7 +259,8 @@ async fn try_use(server: &Server, other: &Client, rules: &str, usage: Use) -> us
             "{usage:?} with {rules}: {result:?} after {errors:?}"
         );
         let Err(error) = result else { break };
-        let named = rules_in(&error);
+        let mut named = rules_in(&error);
+        named.retain(|rule| rule.starts_with('+') || !rules.starts_with("~*"));
         assert!(!named.is_empty(), "{usage:?} with {rules}: {error}");
         permit(server, &named.join(" "));
         errors.push(error);
@@ -273,7 +277,7 @@ async fn try_use(server: &Server, other: &Client, rules: &str, usage: Use) -> us
 /// What an error says was refused.
 fn call_of(error: &str) -> &'static str {
     let signs =
-        ["'select'", "'xadd'", "'wait'", "nodes can be used", "not acquired", "not renewed"];
+        ["'select'", "XADD on", "'wait'", "nodes can be used", "not acquired", "not renewed"];
     signs.into_iter().find(|sign| error.contains(sign)).unwrap_or_else(|| panic!("{error}"))
 }
 
@@ -293,6 +297,7 @@ async fn try_everything(program: Program) {
             let rules: Vec<&str> = rules.map(|(_, rule)| rule.as_str()).collect();
             variants.insert(format!("{KEYS} {}", rules.join(" ")));
         }
+        variants.insert(format!("~lock:* {}", set.join(" ")));
         // Where the keys of the probes are permitted, the server is asked in another way.
         variants.insert(format!("~* &* {}", set.join(" ")));
     }

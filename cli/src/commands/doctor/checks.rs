@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use leasehold::conformance::{MissingPermission, explain_reply};
+use leasehold::conformance::{MissingPermission, counter_pattern, explain_reply, key_pattern};
 use leasehold_protocol::permissions::{Feature, Lack};
 use leasehold_protocol::restart_guard::{certain_uptime_s, quorum_counts_in};
 use leasehold_protocol::{Drift, Span, quorum};
@@ -256,10 +256,15 @@ fn wait(node: &Node) -> Option<Finding> {
 
 fn fencing(node: &Node) -> Option<Finding> {
     let (error, remedy) = explain_reply(node.fencing_error.as_ref()?);
+    let keys = counter_pattern(&node.counter);
     let advice = if is_about_key(error) {
-        "to use them, permit this key or give all clients another --internal-prefix".to_owned()
+        format!(
+            "to use them: {}, or give all clients another --internal-prefix",
+            permit(node, keys)
+        )
     } else if error.contains("NOPERM") {
-        format!("to use them: {}", permit(node, Feature::Fencing.portable_way().needs))
+        let grant = permit(node, Feature::Fencing.portable_way().needs);
+        format!("to use them: {grant}, and `{keys}` unless the user has all keys")
     } else if error.contains("WRONGTYPE") {
         "other data has this key; give all clients another --internal-prefix".to_owned()
     } else {
@@ -445,7 +450,12 @@ fn refusals(node: &Node, settings: &Settings) -> Vec<Finding> {
             let advice = "check a key that clients lock: --key NAME";
             return finding(Level::Warning, "permissions", text, advice);
         }
-        let grant = permit(node, format!("+{}", command.to_lowercase().replace(' ', "|")));
+        let mut rules = format!("+{}", command.to_lowercase().replace(' ', "|"));
+        // With selectors, a user may have the command and the key, but not both together.
+        if is_about_key(error) {
+            rules = format!("{rules} {}", key_pattern(&node.key));
+        }
+        let grant = permit(node, rules);
         let (level, advice) = match by_hand {
             Some(by_hand) => (Level::Note, format!("{grant}, or {by_hand}")),
             None => (Level::Error, grant),

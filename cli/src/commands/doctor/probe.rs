@@ -40,6 +40,12 @@ pub(super) struct Node {
     /// The name of the Redis user.
     #[serde(skip)]
     pub(super) user: String,
+    /// The key for which permissions were checked.
+    #[serde(skip)]
+    pub(super) key: String,
+    /// The key of the counter for fencing tokens.
+    #[serde(skip)]
+    pub(super) counter: String,
     /// The error that ended the queries, if any.
     pub(super) error: Option<String>,
     pub(super) info: ServerInfo,
@@ -87,7 +93,7 @@ pub(super) struct RoundTrips {
 pub(super) fn probe(endpoint: &Endpoint, locator: &Locator, options: &ProbeOptions) -> Node {
     let user = endpoint.connection_info().redis_settings().username().unwrap_or("default");
     let (url, user) = (endpoint.name().to_owned(), user.to_owned());
-    let blank = Node { url, user, ..Node::default() };
+    let blank = Node { url, user, key: options.key.to_owned(), ..Node::default() };
     let failed = |error| Node { error: Some(with_option_names(&describe(error))), ..blank.clone() };
     let servers = match locator.locate() {
         Ok(servers) => servers,
@@ -96,7 +102,7 @@ pub(super) fn probe(endpoint: &Endpoint, locator: &Locator, options: &ProbeOptio
     let Some((first, others)) = servers.split_first() else { return failed(NodeError::NoSlots) };
     let query = |server: &Target, is_first| {
         let shard = (!others.is_empty()).then(|| server.address());
-        let mut node = Node { shard, ..blank.clone() };
+        let mut node = Node { shard, counter: server.counter().to_string(), ..blank.clone() };
         let error = query_server(server, is_first, options, &mut node).err();
         Node { error: error.map(|error| with_option_names(&error)), ..node }
     };

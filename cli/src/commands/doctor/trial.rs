@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use leasehold::conformance::key_pattern;
 use leasehold::{AcquireError, Builder, Client, ReleaseError, Vote};
 use leasehold_protocol::quorum;
 use serde::Serialize;
@@ -66,12 +67,10 @@ impl Trial {
             }
             Trial::Forbidden(text) => {
                 let level = if has_prefix { Level::Error } else { Level::Warning };
-                // In a pattern, `?` matches these characters without a need for quotes.
-                let pattern = name.replace(['*', '[', '\\', ' '], "?");
                 let advice = format!(
                     "permit the keys of the trial: {}; or, if the user may access all keys with \
                      some beginning, pass that as --prefix",
-                    permit(nodes.first()?, format!("~{pattern}:*"))
+                    permit(nodes.first()?, key_pattern(name) + ":*")
                 );
                 Some(finding(level, "lock", text, advice))
             }
