@@ -316,7 +316,7 @@ fn ctrl_c_keeps_the_results_so_far() {
 #[test]
 fn no_trace_is_missing_from_the_built_in_ones() {
     let mut stored = traces(&root().join("tests/scenarios"));
-    stored.extend(traces(&root().join("validate/rig/src")));
+    stored.extend(traces(&root().join("validate/src")));
     let built_in = leasehold_validate::built_in_traces().unwrap();
     for path in stored.keys() {
         let is_listed = built_in.iter().any(|(name, _)| name.file_name() == path.file_stem());
