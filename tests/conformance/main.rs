@@ -54,6 +54,9 @@ use sequence::{Sequence, sequences};
 /// For each server.
 const SEQUENCES: u32 = 3_000;
 
+/// For the installed Redis, among the quick tests.
+const QUICK_SEQUENCES: u32 = 60;
+
 fn env_number(name: &str, default: u64) -> u64 {
     let text = std::env::var(name).ok();
     text.map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name}={text}: a number")))
@@ -114,11 +117,19 @@ fn minimize(
 }
 
 fn compare(program: Program) {
+    compare_sequences(program, sequence_count(SEQUENCES.into()));
+}
+
+#[test]
+fn the_world_agrees_with_redis_on_a_few_sequences() {
+    compare_sequences(Program::Redis, QUICK_SEQUENCES);
+}
+
+fn compare_sequences(program: Program, count: u32) {
     if !is_installed(program) {
         return;
     }
     let mut harness = Harness::start(program);
-    let count = sequence_count(SEQUENCES.into());
     let began = leasehold_tests::now();
     if let Err((why, sequence)) = run_sequences::<Micros>(&mut harness, count, None, None) {
         panic!("{} and the model differ: {why}\n{sequence:#?}", program.name());

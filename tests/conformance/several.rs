@@ -238,13 +238,22 @@ fn compare_keys(connection: &mut Connection, model: &Model) -> Result<(), String
 }
 
 fn all_or_none(program: Program) {
+    run_sequences(program, sequence_count(SEQUENCES));
+}
+
+#[test]
+fn leases_on_several_keys_agree_with_redis_on_a_few_sequences() {
+    run_sequences(Program::Redis, crate::QUICK_SEQUENCES);
+}
+
+fn run_sequences(program: Program, cases: u32) {
     if !is_installed(program) {
         return;
     }
     let server = RefCell::new(start_server(program));
     done(server.borrow().clock().set(Clock::START_US));
     let config = Proptest {
-        cases: sequence_count(SEQUENCES),
+        cases,
         rng_seed: RngSeed::Fixed(env_number("LEASEHOLD_SEED", 0)),
         failure_persistence: None,
         ..Proptest::default()

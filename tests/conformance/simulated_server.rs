@@ -528,8 +528,12 @@ fn for_scripts() -> Capabilities {
 }
 
 fn runner(sequences: u64) -> TestRunner {
+    runner_of(sequence_count(sequences))
+}
+
+fn runner_of(cases: u32) -> TestRunner {
     TestRunner::new(Config {
-        cases: sequence_count(sequences),
+        cases,
         rng_seed: RngSeed::Fixed(env_number("LEASEHOLD_SEED", 0)),
         failure_persistence: None,
         ..Config::default()
@@ -537,11 +541,20 @@ fn runner(sequences: u64) -> TestRunner {
 }
 
 fn compare(program: Program) {
+    compare_sequences(program, runner(SEQUENCES));
+}
+
+#[test]
+fn the_simulated_server_agrees_with_redis_on_a_few_sequences() {
+    compare_sequences(Program::Redis, runner_of(crate::QUICK_SEQUENCES));
+}
+
+fn compare_sequences(program: Program, mut runner: TestRunner) {
     if !is_installed(program) {
         return;
     }
     let real = RefCell::new(Real::start(program));
-    let result = runner(SEQUENCES).run(&ops(), |ops| {
+    let result = runner.run(&ops(), |ops| {
         let mut real = real.borrow_mut();
         let mut run = Run::start(&mut real);
         for (at, op) in ops.iter().enumerate() {

@@ -233,6 +233,29 @@ fn the_committed_report_is_up_to_date_nightly() {
     assert_eq!(wide, None);
 }
 
+/// In both traces, the work ends while a renewal is on its way, on a pool of connections.
+#[test]
+fn real_redis_shows_issue_158_and_its_fix() {
+    let mut replayer = Replayer::start(Program::Redis).unwrap();
+    let mut replay = |path: &str| {
+        let trace: Trace = fs::read_to_string(root().join(path)).unwrap().parse().unwrap();
+        let replayed = replayer.replay(&trace).unwrap();
+        assert_eq!((&replayed.difference, replayed.steps.len()), (&None, trace.steps.len()));
+        let replies = replayed.steps.iter().filter(|step| !step.reply.is_empty());
+        (replies.map(|step| step.reply.clone()).collect::<Vec<_>>(), replayed.violations)
+    };
+    // The release overtakes the renewal, which finds no key.
+    let (replies, violations) =
+        replay("tests/scenarios/02-release-overtakes-renewal-in-flight.trace");
+    assert_eq!(replies, ["ok", "1", "-1"]);
+    assert!(violations.contains(&(12, "no stray message")), "{violations:?}");
+    // The release waits for the renewal's reply.
+    let (replies, violations) =
+        replay("validate/src/violations/traces/renewal-at-stop-pooled.trace");
+    assert_eq!(replies, ["ok", "1", "1"]);
+    assert_eq!(violations, []);
+}
+
 #[test]
 fn a_replay_shows_the_replies_of_the_servers() {
     let trace = "reports/counterexamples/hazards-detached-touch-pooled-no-orphan.trace";
