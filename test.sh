@@ -78,6 +78,7 @@ status=0
 run() { cargo_test "$@" 2>&1 | tee -a "$log" || status=$?; }
 
 if [ "$mode" = quick ]; then
+    packages+=(--exclude leasehold-benches --exclude leasehold-examples)
     LEASEHOLD_QUICK_TESTS=1 run --tests
 else
     # Without a target, Cargo also builds the examples, which some tests start.
@@ -90,6 +91,11 @@ else
     fi
     run --tests -- "$ignored" "${filters[@]}"
     run --doc -- "$@"
+    if [ "$mode" = rest ]; then
+        # With the program selected too, all crates get the same features, and share their builds.
+        packages=(--package leasehold-cli --package leasehold-benches --package leasehold-examples)
+        run --tests -- "$@"
+    fi
 fi
 
 # A test counts as skipped if it says so, or if it has failed with the advice to install a missing program.
