@@ -413,8 +413,9 @@ impl Needs {
         self.to_start().all(|feature| support.way(feature).is_some())
     }
 
-    /// The moment for an input of `lease`, in which the nodes that must not get its new round are unreachable.
-    /// `lacking` returns the nodes that do not meet the given needs.
+    /// The moment for an input of `lease`. The nodes that must not get its new round count as
+    /// [guarded](Moment::guarded): like those, they still get releases. `lacking` returns the nodes that do not meet
+    /// the given needs.
     #[inline]
     pub fn restrict<I: Instant, V: Copy>(
         self,
@@ -424,20 +425,19 @@ impl Needs {
         input: &Input<V>,
         lacking: impl FnOnce(Needs) -> NodeSet,
     ) -> Moment<I> {
-        let mut reachable = moment.reachable;
-        if matches!(input, Input::Start(_)) {
-            reachable = reachable.without(lacking(self));
+        let left_out = if matches!(input, Input::Start(_)) {
+            let lacking = lacking(self).and(moment.reachable);
             // On a minority, the lease would only block the lock for others, or spoil a ticket.
-            if reachable != moment.reachable && reachable.len() < config.quorum() {
-                reachable = NodeSet::EMPTY;
-            }
-        // A lease that has expired sends its releases in place of the renewal, and those go to all nodes.
-        } else if matches!(input, Input::Renew) && lease.believes(moment.now) {
+            let has_quorum = moment.reachable.without(lacking).len() >= config.quorum();
+            if has_quorum || lacking.is_empty() { lacking } else { moment.reachable }
+        } else if matches!(input, Input::Renew) {
             // Where a lease that renews itself has its key, it keeps trying: the permission may come back.
             let tried_anyway = if self.renews { lease.owed() } else { NodeSet::EMPTY };
-            reachable = reachable.without(lacking(self.of_renewal()).without(tried_anyway));
-        }
-        Moment { reachable, ..moment }
+            lacking(self.of_renewal()).without(tried_anyway)
+        } else {
+            NodeSet::EMPTY
+        };
+        Moment { guarded: moment.guarded.or(left_out), ..moment }
     }
 }
 

@@ -175,6 +175,7 @@ pub struct Moment<I> {
     pub reachable: NodeSet,
     /// Nodes that may have restarted without their data (see
     /// [`restart_guard`](crate::restart_guard)). They take part in no round, but do get releases.
+    /// A node where the user [lacks a permission](crate::permissions::Needs::restrict) counts as one of them.
     #[cfg_attr(
         feature = "serde",
         serde(default, skip_serializing_if = "crate::serde_impls::is_default")
