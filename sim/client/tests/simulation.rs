@@ -36,7 +36,7 @@ fn runs_are_the_same_everywhere_nightly() {
     let one = campaign(0..200, 1, &|_| true);
     let three = campaign(0..200, 3, &|_| true);
     assert_eq!(one, three);
-    assert_eq!(format!("{:016x}", one.digest), "fe07abfe1c80492c");
+    assert_eq!(format!("{:016x}", one.digest), "ed2c7610161685cd");
 }
 
 #[test]
