@@ -325,6 +325,14 @@ impl Node {
         self.expect_reply(offset, last);
     }
 
+    /// Call it after sending an extend again. If the connection fails, that must not count as never sent: to its
+    /// lease, it is the first extend, which later commands have followed.
+    pub(crate) fn note_repetition(&mut self) {
+        if let Some(last) = self.unanswered.back_mut() {
+            last.offset = 0;
+        }
+    }
+
     /// Reads the keys of the next extend, if the server may refuse that. A new primary without replicas
     /// refuses `SET IFEQ` before it looks at the key. The script reads first anyway.
     pub(crate) fn read_before_extend(&mut self, id: LeaseId, key: &Key) {

@@ -428,6 +428,9 @@ impl Task {
                 let capabilities = if is_repetition { &whole_script } else { capabilities };
                 resp::extend(out, capabilities, &key, &value, ttl_ms)
             });
+            if is_repetition {
+                node.note_repetition();
+            }
         }
         for at in commands.release {
             let node = &mut self.nodes[first_node + usize::from(at)];

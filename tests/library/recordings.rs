@@ -301,6 +301,42 @@ async fn missing_and_repeated_lines_are_detected() {
     assert!(removed > 30, "{removed}");
 }
 
+/// The extend gets `NOSCRIPT`, and its repetition follows the `SET` of another lease.
+#[tokio::test]
+async fn a_recording_with_a_repeated_extend_conforms() {
+    let (folder, server) = (tempfile::tempdir().unwrap(), Server::start());
+    let builder = builder(folder.path(), &[]).node(server.url()).renew_every(TIMEOUT / 2);
+    let client = builder.ttl(TIMEOUT).node_timeout(TIMEOUT / 4).connect().await.unwrap();
+    let guard = client.acquire("a").await.unwrap();
+    server.query::<()>(&["SCRIPT", "FLUSH"]);
+    server.pause();
+    let other = async {
+        sleep(ms(20)).await;
+        client.acquire("b").await
+    };
+    let resume = async {
+        sleep(ms(40)).await;
+        server.resume();
+    };
+    let (extended, other, ()) = tokio::join!(guard.extend(), other, resume);
+    extended.unwrap();
+    drop((guard, other.unwrap()));
+    client.shutdown().await.unwrap();
+    while !recordings(folder.path())[0].complete {
+        sleep(ms(1)).await;
+    }
+    let recordings = recordings(folder.path());
+    conform_all(&recordings);
+    let answered = recordings[0].lines.iter().filter_map(|line| match line {
+        Line::Step(step) => match step.input {
+            Input::Answer { command, .. } => Some(command),
+            _ => None,
+        },
+        _ => None,
+    });
+    assert_eq!(answered.take(3).collect::<Vec<_>>(), [Command::Set, Command::Set, Command::Extend]);
+}
+
 /// Whether the recording is invalid without `line`. `after` are the lines that follow it. Ticks and
 /// answers to `CLIENT KILL` may have had no effect. Other answers are only needed if the same
 /// connection brings another one later.

@@ -243,6 +243,7 @@ struct Replay {
 /// - Commands are sent only to reachable nodes; `SET` and extends not to those that the restart
 ///   guard ignores.
 /// - A node replies to the commands of the current connection in order, after every `CLIENT KILL`.
+///   An extend that was sent again may be answered after the commands of other leases.
 /// - Only the last commands of a failed connection can be reported as not sent.
 /// - Each lease is told once about each failed and each new connection.
 /// - Each lease is told once about the result of `CLIENT KILL`, after all of them were answered.

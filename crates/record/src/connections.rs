@@ -290,6 +290,9 @@ impl Connection {
     }
 
     /// A reply belongs to the oldest pending command. Returns the error if it does not.
+    ///
+    /// Only the extends of other leases may be older. If a server has refused one, the client may have
+    /// sent it again as a script, and it records only the second reply.
     fn check_reply(
         &mut self,
         lease: u64,
@@ -303,13 +306,19 @@ impl Connection {
             return Some("the CLIENT KILL before it has not been answered".to_string());
         }
         self.answered = true;
-        while let Some((of, asked)) = self.pending.pop_front() {
-            if (of, asked) == (lease, command) {
-                return None;
-            }
-            if !is_forgotten(of, leases) {
+        let mut at = 0;
+        while let Some(&(of, asked)) = self.pending.get(at) {
+            let is_match = (of, asked) == (lease, command);
+            if is_match || is_forgotten(of, leases) {
+                self.pending.remove(at);
+            } else if of != lease && asked == Command::Extend {
+                at += 1;
+            } else {
                 let asked = super::describe::command(asked);
                 return Some(format!("the oldest pending command is {asked} of lease {of}"));
+            }
+            if is_match {
+                return None;
             }
         }
         Some("no such command is pending".to_string())
