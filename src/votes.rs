@@ -331,7 +331,9 @@ impl VotesBuilder<'_> {
         let lacking = nodes_where(self.nodes, left_out).without(round.asked);
         let lacks_permission = !lacking.is_empty();
         let vote = |(node, at): (&Node, u8)| {
-            if let Some(missing) = node.missing_for(needs).filter(|_| lacking.contains(at)) {
+            if lacking.contains(at)
+                && let Some(missing) = node.missing_for(needs)
+            {
                 return Vote::NotSent { why: missing.explained() };
             }
             let vote = self.vote(config, round, node, at);

@@ -413,10 +413,9 @@ impl Node {
         self.connection.is_up() && !needs.are_met_by(self.capabilities.support)
     }
 
-    /// What the node [lacks](Self::lacks).
+    /// What the user lacks at this node for a lease with these needs.
     pub(crate) fn missing_for(&self, needs: Needs) -> Option<MissingPermission> {
-        let missing = MissingPermission::of_lease(self.capabilities.support, needs);
-        missing.filter(|_| self.connection.is_up())
+        MissingPermission::of_lease(self.capabilities.support, needs)
     }
 
     /// Finds out whether the user has got other permissions since the connection was opened. If so, `changed`
