@@ -7,7 +7,7 @@ use leasehold::conformance::{
     Capabilities, LeaseCommands, Link, Locator, ServerInfo as Hello, Target, commands_of_scripts,
 };
 use leasehold::{Endpoint, NodeError};
-use leasehold_protocol::permissions::{CommandSet, Needs, RedisCommand, Support};
+use leasehold_protocol::permissions::{CommandSet, Feature, Needs, RedisCommand, Support};
 use leasehold_protocol::{Answer, Command};
 use leasehold_world::counted;
 use redis::{FromRedisValue, InfoDict, Value};
@@ -254,19 +254,19 @@ impl<'a> Prober<'a> {
         let key = self.options.key;
         // No lock has this value.
         let value = "leasehold-doctor";
-        let ways = Needs::ORDINARY.to_start().filter_map(|feature| support.way(feature));
-        let (scripts, commands): (Vec<_>, Vec<_>) =
-            ways.partition(|way| way.sends == RedisCommand::Eval);
         let refused_before = self.refused.len();
-        if commands.iter().any(|way| way.sends == RedisCommand::DelIfEq) {
+        let release = support.way(Feature::Release).map(|way| way.sends);
+        if release == Some(RedisCommand::DelIfEq) {
             self.query_if_permitted::<Value>("DELIFEQ", &["DELIFEQ", key, value])?;
-        } else if commands.iter().any(|way| way.sends == RedisCommand::DelEx) {
+        } else if release == Some(RedisCommand::DelEx) {
             self.query_if_permitted::<Value>("DELEX", &["DELEX", key, "IFEQ", value])?;
         }
         if self.refused.len() > refused_before {
             return Ok(());
         }
-        let called = scripts.iter().fold(CommandSet::default(), |all, way| all.or(way.needs));
+        let ways = Needs::ORDINARY.to_start().filter_map(|feature| support.way(feature));
+        let scripts = ways.filter(|way| way.sends == RedisCommand::Eval);
+        let called = scripts.fold(CommandSet::default(), |all, way| all.or(way.needs));
         for (command, arguments) in commands_of_scripts().filter(|(it, _)| called.contains(*it)) {
             let eval = ["EVAL", PERMISSION_SCRIPT, "1", key, command.name(), key];
             match self.try_query::<bool>(&[&eval, arguments].concat())? {
