@@ -20,7 +20,7 @@ const SOURCES: [&str; 11] = [
     "../src",
 ];
 
-/// The same in a package, which has no sibling crates. There, the lock file pins them.
+/// What results depend on in a package. It has no sibling crates, so its lock file stands for them.
 const PACKAGED_SOURCES: [&str; 3] = ["src", "expected.json", "Cargo.lock"];
 
 fn main() -> io::Result<()> {

@@ -14,7 +14,7 @@ pub struct Capabilities {
 }
 
 impl Capabilities {
-    /// Those of a server without the newer commands.
+    /// The capabilities of a server that has only scripts, and none of the newer commands.
     #[cfg(any(test, feature = "__conformance"))]
     pub fn for_scripts(extend_sha: Option<String>) -> Capabilities {
         Capabilities { support: Support::default(), extend_sha }

@@ -210,7 +210,8 @@ fn availability(command: RedisCommand, reply: &Value) -> Availability {
     }
 }
 
-/// The same for the error of a command that a script has called. Its code is always `ERR`, if it has one.
+/// What the error of a command inside a script says about that command. Only its text can tell, because
+/// such errors have the code `ERR` or none.
 fn availability_in_script(error: &str) -> Availability {
     if error.contains("can't run this command") || error.contains("no permissions to run") {
         Availability::Forbidden

@@ -78,7 +78,7 @@ const NAMES: [(RedisCommand, &str); 23] = [
 ];
 
 impl RedisCommand {
-    /// Its name without options, such as `CLIENT ID`.
+    /// The command's name without options, such as `CLIENT ID`.
     pub const fn name(self) -> &'static str {
         NAMES[self as usize].1
     }
@@ -127,7 +127,7 @@ impl CommandSet {
         CommandSet(self.0 & !other.0)
     }
 
-    /// Its commands, in the order of the enum.
+    /// The commands in the set, in the order of [`RedisCommand`].
     pub fn iter(self) -> impl Iterator<Item = RedisCommand> {
         NAMES.into_iter().map(|(command, _)| command).filter(move |it| self.contains(*it))
     }
@@ -153,7 +153,7 @@ const NEWER_COMMANDS: CommandSet = CommandSet::of(&[SetIfEq, DelIfEq, DelEx, Mse
 pub struct Way {
     /// The command that the client sends.
     pub sends: RedisCommand,
-    /// That command and all others that it needs, such as those that a script calls.
+    /// All commands that the user must be permitted: the one that is sent, and those that its script calls.
     pub needs: CommandSet,
 }
 
@@ -256,7 +256,7 @@ impl Feature {
         ways.iter().copied().find(|way| way.is_portable()).unwrap_or(ways[0])
     }
 
-    /// The same feature for a lock on several keys, if `several_keys` is set.
+    /// The variant of this feature for a lock on several keys, if `several_keys` is set.
     #[must_use]
     pub fn on(self, several_keys: bool) -> Feature {
         match (self, several_keys) {
@@ -315,7 +315,7 @@ impl Support {
         }
     }
 
-    /// The same server, after the user was permitted these commands.
+    /// What the user could do at this server if these commands were permitted too.
     #[must_use]
     pub fn with_permitted(self, commands: CommandSet) -> Support {
         Support { forbidden: self.forbidden.without(commands), ..self }
@@ -384,7 +384,7 @@ pub struct Needs {
 }
 
 impl Needs {
-    /// Those of a lock with the default settings.
+    /// The needs of a lock with the default settings.
     pub const ORDINARY: Needs =
         Needs { several_keys: false, adopts: false, renews: true, min_hold: false };
 

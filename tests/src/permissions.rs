@@ -31,7 +31,7 @@ pub fn sets_of_rules(server: &Server) -> Vec<Vec<String>> {
         "+set +delifeq +msetex",
         "+@all -@dangerous",
         "+@all -@scripting",
-        // Those of 0.1.6: its advised user, the fewest for Redis 8.4, and what it advised to add to those.
+        // The rules that 0.1.6 advised: its usual user, the fewest for Redis 8.4, and those with scripts added.
         "+set +get +del +pexpire +pttl +@scripting +info +client|id +client|kill",
         "+set +delex",
         "+set +delex +msetex +@scripting +get +pexpire",

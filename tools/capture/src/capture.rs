@@ -40,7 +40,7 @@ pub enum Progress<'a> {
 
 /// What a capture has shown.
 pub struct Captured {
-    /// The same as from reading logs. Its warnings are the caveats of the capture.
+    /// The analysis of the captured commands, as for a log file. Its warnings are the caveats of the capture.
     pub reading: Reading,
     /// A capture cannot be repeated, so it has a reading even if its logs could not be saved.
     pub saved: Result<(), Error>,

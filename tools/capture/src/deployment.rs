@@ -25,7 +25,7 @@ pub struct Deployment {
 
 /// How busy a server is, and so what a monitor will cost it.
 pub struct Load<'a> {
-    /// Its URL or address, without the password.
+    /// The server's URL or address, without the password.
     pub name: &'a str,
     /// The commands that it executes.
     pub commands_per_second: u64,

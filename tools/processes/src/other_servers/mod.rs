@@ -19,7 +19,7 @@ pub use watch::Watch;
 /// A server that `test` has not started, and that no option allows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct OtherServer {
-    /// Its host is empty for a Unix socket, or if the address cannot be read.
+    /// Where the server is. The host is empty for a Unix socket, or if the address cannot be read.
     #[serde(serialize_with = "text_or_null")]
     pub address: Address,
     /// `None` if it was seen as a connection.

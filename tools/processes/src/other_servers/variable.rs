@@ -13,7 +13,7 @@ const ADDRESS_WORDS: &str = "host hosts hostname pghost pghostaddr redishost add
 pub enum Wanted {
     /// Those of Redis, databases and brokers.
     WithData,
-    /// Those of any server.
+    /// The addresses of any kind of server.
     Any,
 }
 

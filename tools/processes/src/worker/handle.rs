@@ -23,7 +23,7 @@ pub struct Worker {
     child: Child,
     lines: Receiver<String>,
     has_virtual_time: bool,
-    /// That of its servers, which cannot change.
+    /// What the worker's servers pose as. That cannot change once they have started.
     pose: Option<Pose>,
 }
 
