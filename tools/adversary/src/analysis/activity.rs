@@ -19,6 +19,8 @@ pub(crate) struct Activity<'a> {
     pub(crate) steps: Vec<WorkDone<'a>>,
     /// The first work without a lease, for each kind of [`Lapse`].
     pub(crate) unprotected: Vec<Unprotected>,
+    /// Whether some late steps would count if the first of them was read late, by up to [`OUTPUT_LAG`].
+    pub(crate) has_borderline_lapse: bool,
     /// The first line of a job that has begun without a lease, but may not need one. That line is not among the steps.
     pub(crate) unclear_job: Option<&'a str>,
 }
@@ -64,6 +66,7 @@ impl<'a> Activity<'a> {
             requests: Vec::new(),
             steps: Vec::new(),
             unprotected: Vec::new(),
+            has_borderline_lapse: false,
             unclear_job: None,
         };
         for (entry, &Entry { at, ref event, .. }) in log.entries() {
@@ -83,7 +86,8 @@ impl<'a> Activity<'a> {
                 copy.ledger.follow(&profile.locks, at, event);
             }
         }
-        Activity { unprotected: tracker.found, ..copy }
+        let Tracker { found, has_borderline_lapse, .. } = tracker;
+        Activity { unprotected: found, has_borderline_lapse, ..copy }
     }
 
     /// Records a step of work with the lease that covers it. Output is read late, so a lease also covers the steps just

@@ -43,6 +43,8 @@ pub(super) struct Tracker<'a> {
     profile: &'a Profile,
     /// The first work of each kind of [`Lapse`].
     pub(super) found: Vec<Unprotected>,
+    /// See [`Activity::has_borderline_lapse`].
+    pub(super) has_borderline_lapse: bool,
     /// For each lease that has ended and each kind of step: the first such step since, and their number.
     streaks: BTreeMap<(usize, String), (Micros, usize)>,
     last_attempt: Option<LockRequest<'a>>,
@@ -54,6 +56,7 @@ impl<'a> Tracker<'a> {
         Tracker {
             profile,
             found: Vec::new(),
+            has_borderline_lapse: false,
             streaks: BTreeMap::new(),
             last_attempt: None,
             has_renewed_rival: false,
@@ -148,6 +151,8 @@ impl<'a> Tracker<'a> {
         streak.1 += 1;
         let (first, count) = *streak;
         if !profile.work.is_noticed(count, step.at - first) {
+            let longest_time = step.at - first + OUTPUT_LAG;
+            self.has_borderline_lapse |= profile.work.is_noticed(count, longest_time);
             return;
         }
         // If a lock is held beside another, its steps cannot be counted. Any late step may then be its usual overrun.

@@ -33,7 +33,8 @@ pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
         Some(copy) => miss_with_one_copy(run, copy)?,
         None => miss_with_several_copies(run)?,
     };
-    Ok(miss.or(unclear_work))
+    let borderline_work = stalls::has_borderline_late_work(run).then_some(Void::UnclearTimes);
+    Ok(miss.or(unclear_work).or(borderline_work))
 }
 
 /// Why a run with several copies has not hit, in the form of [`missed_faults`]. That no overlap shows is evidence only

@@ -4,7 +4,8 @@
 //! 1. Heavy stalls are a fault that is not in the plan: [`may_have_cost_lease`], [`may_hide_overlap`].
 //! 2. So are lighter stalls if the program reacts to them: [`has_upset_a_copy`], [`has_upset_undisturbed_run`].
 //! 3. Late output changes the times of steps, but never their order or number. If the number of steps would convict
-//!    the program and only their times do not, the times are not trusted: [`unclear_late_work`].
+//!    the program and only their times do not, the times are not trusted: [`unclear_late_work`],
+//!    [`has_borderline_late_work`].
 //! 4. The plan's fault `stall`, which we cause on purpose, must end before the lease does: [`has_resumed_too_late`].
 //!
 //! The scheduler adds a fifth: time in which the machine has stalled is not time that the program has had.
@@ -13,7 +14,6 @@
 use std::collections::BTreeMap;
 
 use super::void::Void;
-use crate::Fault;
 use crate::analysis::Run;
 use crate::analysis::activity::WorkDone;
 use crate::guesses::thresholds::{
@@ -21,6 +21,7 @@ use crate::guesses::thresholds::{
 };
 use crate::log::{Entry, Event, Events, Log, Micros, Request, SECOND};
 use crate::profile::Lock;
+use crate::{Fault, Hazard};
 
 /// Whether the machine has stalled heavily between two times: once for longer than the lock's TTL tolerates, again and
 /// again, or enough to fire a timeout of the program.
@@ -162,6 +163,13 @@ pub(super) fn unclear_late_work(run: &Run<'_>) -> Option<Void> {
     // Where leases are unknown, or lines go on after each release, a correct program has such steps in every run.
     let are_steps_surely_late = run.knows_leases() && !run.profile.work.trails;
     are_steps_surely_late.then_some(Void::UnclearTimes)
+}
+
+/// Whether a run that looks for late work has seen some, and only the lag of the output may have kept it from counting.
+/// Five steps that are 100 ms apart last just longer than [`GRACE`], but not if the first is read a millisecond late.
+pub(super) fn has_borderline_late_work(run: &Run<'_>) -> bool {
+    let is_wanted = run.play.wanted.iter().any(|it| Hazard::WORK_AFTER_LOSS.contains(it));
+    is_wanted && run.alone().is_some_and(|it| it.has_borderline_lapse && it.unprotected.is_empty())
 }
 
 /// Counts the steps of the first copy that follow the log's entry `pause`, unless a new lease covers them, and returns

@@ -18,7 +18,7 @@ pub(crate) enum Void {
     NotReached,
     /// The machine has stalled, which is a fault that is not in the plan.
     Stalled,
-    /// A paused copy has done enough late steps for a finding, but the times at which they were read show none.
+    /// A copy has done enough late steps for a finding, but the times at which they were read show none.
     UnclearTimes,
     /// The writes of the work were queued behind an unanswered request on the lock, so it could not have gone on.
     BlockedWork,

@@ -335,6 +335,8 @@ fn beside_others<'a>(run: &Run<'_>, copy: &'a Activity<'_>) -> Option<&'a Unprot
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::guesses::thresholds::OUTPUT_LAG;
+    use crate::log::MS;
     use crate::oracles::test_case::Case;
 
     #[test]
@@ -352,6 +354,25 @@ mod tests {
                 &format!("{until_expiry}, 2100..2900 print skipping order 7"),
                 "may be work",
             );
+        }
+    }
+
+    #[test]
+    fn the_lag_of_a_line_never_turns_late_work_into_a_pass() {
+        for (hazard, fault) in [
+            (Hazard::WorksAfterRefusedRenewal, "steal"),
+            (Hazard::WorksAfterExpiry, "partition"),
+            (Hazard::RenewerDies, "refusal"),
+        ] {
+            let case = Case::new(hazard);
+            let until_expiry = format!("0 acquire, 100..2000 work, 550 {fault} renew#1");
+            let read_late_by =
+                |ms| format!("{until_expiry}, {} work, 2201..2501 work, 2600 exit 0", 2100 + ms);
+            case.violated(&read_late_by(0), "5 steps");
+            for ms in 1..=OUTPUT_LAG / MS {
+                case.missed(&read_late_by(ms));
+            }
+            case.held(&format!("{until_expiry}, 2100..2400 work, 2600 exit 0"));
         }
     }
 
