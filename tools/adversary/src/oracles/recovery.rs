@@ -22,7 +22,7 @@ use crate::analysis::recovery::end_of_faults;
 use crate::guesses::template::mask;
 use crate::guesses::thresholds::{ENDLESS_RENEWALS, SLOW_START};
 use crate::log::quoting::shortened;
-use crate::log::{End, Event, Events, Micros, rounded, tokens};
+use crate::log::{End, Entry, Event, Events, Micros, rounded, tokens};
 use crate::profile::{Lock, Profile};
 use crate::results::Outcome;
 use crate::{Hazard, Role};
@@ -108,7 +108,8 @@ impl<'a> AfterFaults<'a> {
         of_lock.filter(|it| it.request.arrived > self.since)
     }
 
-    /// Whether something has happened so recently that the program is still doing it.
+    /// Whether something has happened so recently that the program is still doing it. This reads the log from that time
+    /// on, so it must not be asked for each request: a program that spins sends many thousands.
     fn is_recent(&self, at: Micros) -> bool {
         let Run { log, profile, lock, .. } = self.run;
         let usual_gap = lock.interval.unwrap_or(0).max(profile.work.pace);
@@ -124,7 +125,8 @@ impl<'a> AfterFaults<'a> {
                 leases.contains(&Health::Short) && !leases.contains(&Health::NotRenewed);
             leases.contains(&Health::Healthy) || has_only_short && self.run.log.end == End::CutOff
         } else {
-            self.requests().any(|it| it.role == Role::Acquire && self.is_recent(it.at))
+            let attempts = self.requests().filter(|it| it.role == Role::Acquire);
+            attempts.last().is_some_and(|it| self.is_recent(it.at))
         }
     }
 
@@ -243,8 +245,9 @@ impl<'a> AfterFaults<'a> {
 
     /// Lists the recent requests on locks, and writes to other keys. A run with faults does not log other reads.
     fn what_is_still_sent(&self) -> String {
-        let recent = self.run.log.events().rev().take_while(|(at, _)| self.is_recent(*at));
-        let kinds = BTreeSet::from_iter(recent.filter_map(|(_, event)| {
+        let entries = &self.run.log.entries;
+        let recent = &entries[entries.partition_point(|it| !self.is_recent(it.at))..];
+        let kinds = BTreeSet::from_iter(recent.iter().filter_map(|Entry { event, .. }| {
             if let Event::Write { signature, key } = event {
                 return Some(shortened(&format!("{signature} {}", mask(key, '*'))));
             }
