@@ -194,20 +194,20 @@ fn a_read_before_the_lock_loses_a_deposit() {
 
 #[test]
 #[ignore = "slow"]
-fn a_watched_read_keeps_every_deposit_nightly() {
+fn a_watched_read_keeps_every_deposit() {
     deposits(SEEDS, "deposit");
 }
 
 #[test]
 #[should_panic(expected = "wait for each other")]
 #[ignore = "slow"]
-fn locks_in_opposite_orders_wait_forever_nightly() {
+fn locks_in_opposite_orders_wait_forever() {
     transfers(1_000, "transfer-nested");
 }
 
 #[test]
 #[ignore = "slow"]
-fn locks_taken_together_always_finish_nightly() {
+fn locks_taken_together_always_finish() {
     transfers(SEEDS, "transfer-both");
 }
 

@@ -1,5 +1,5 @@
 //! A home-made lock with a renewer, and three ways to stop that. Seeds find "lock already taken" in two of
-//! them. It needs no server: `cargo test -p leasehold-examples --test own_lock -- --include-ignored --skip nightly --nocapture`.
+//! them. It needs no server: `cargo test -p leasehold-examples --test own_lock -- --include-ignored --nocapture`.
 
 #![cfg(unix)]
 
@@ -97,12 +97,7 @@ fn a_sleep_is_not_enough() {
 #[test]
 #[ignore = "slow"]
 fn a_join_leaves_the_lock_free() {
-    let coverage = simulate(Seeds::new(0..200), |sim| jobs_in_turn(sim, Stop::CancelAndJoin));
+    let seeds = Seeds::new(leasehold_test_size::seeds(200, 10_000));
+    let coverage = simulate(seeds, |sim| jobs_in_turn(sim, Stop::CancelAndJoin));
     assert!(coverage.expired_keys() > 0);
-}
-
-#[test]
-#[ignore = "takes minutes"]
-fn a_join_leaves_the_lock_free_in_many_seeds_nightly() {
-    simulate(Seeds::new(0..10_000), |sim| jobs_in_turn(sim, Stop::CancelAndJoin));
 }

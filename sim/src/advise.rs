@@ -358,7 +358,7 @@ mod tests {
 
     #[test]
     #[ignore = "slow"]
-    fn longer_renewal_intervals_lose_more_leases_nightly() {
+    fn longer_renewal_intervals_lose_more_leases() {
         let request = Request {
             pause_every: HOUR / 20,
             pause_length: Quantiles::of_summary(5_000_000, 9_000_000, 9_500_000).unwrap(),
@@ -402,7 +402,7 @@ mod tests {
 
     #[test]
     #[ignore = "slow"]
-    fn a_seed_gives_the_same_answer_every_time_nightly() {
+    fn a_seed_gives_the_same_answer_every_time() {
         let lossy = Request { loss_ppm: 100_000, ..quiet() };
         let setting = Setting::default_for(1_000_000);
         let found = estimate(&lossy, setting);

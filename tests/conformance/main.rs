@@ -14,8 +14,8 @@ macro_rules! test_on_each_server {
     ($name:ident, $test:path, from_7 $($older:tt)*) => {
         test_on_each_server!(
             $name, $test;
-            redis: Redis, redis_8_0_nightly: Redis8_0, redis_8_6: Redis8_6,
-            valkey_nightly: Valkey, valkey_9_1: Valkey9_1 $($older)*
+            redis: Redis, redis_8_0: Redis8_0, redis_8_6: Redis8_6,
+            valkey: Valkey, valkey_9_1: Valkey9_1 $($older)*
         );
     };
     ($name:ident, $test:path; $($function:ident: $program:ident),*) => {
@@ -43,6 +43,7 @@ mod uptime;
 use std::cell::RefCell;
 
 use leasehold_protocol::{Micros, Mutant};
+use leasehold_test_size::sized;
 use leasehold_tests::{Program, is_installed};
 use leasehold_world::WorldTime;
 use proptest::test_runner::{Config, RngSeed, TestCaseError, TestError, TestRunner};
@@ -62,9 +63,9 @@ fn env_number(name: &str, default: u64) -> u64 {
     text.map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name}={text}: a number")))
 }
 
-/// The number of sequences to run: all on the optimized build, and a fifth on the slower one of the tests.
+/// The number of sequences to run: `all` in the large size, and a fifth in the small one.
 fn sequence_count(all: u64) -> u32 {
-    env_number("LEASEHOLD_SEQUENCES", if cfg!(debug_assertions) { all / 5 } else { all }) as u32
+    env_number("LEASEHOLD_SEQUENCES", sized(all / 5, all)) as u32
 }
 
 /// Runs `count` sequences on a server and on models with the clock `I`.

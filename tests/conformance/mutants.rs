@@ -67,7 +67,7 @@ fn with_clock<I: WorldTime>(harness: &mut Harness) -> Outcome {
 
 #[test]
 #[ignore = "slow"]
-fn every_mutant_of_a_node_is_noticed_nightly() {
+fn every_mutant_of_a_node_is_noticed() {
     let mut harness = Harness::start(Program::Redis);
     let harness = &mut harness;
     let all: Vec<(&str, Outcome)> = vec![

@@ -44,7 +44,7 @@ reproduced! {
         stray_message_of_bsm_redislock: "bsm-redislock", late_renewal::stray_message;
         stray_message_of_redis_py: "redis-py", late_renewal::stray_message;
         stray_message_of_node_redlock: "node-redlock", stray_message::while_the_script_is_loaded;
-        stray_message_of_rslock_nightly: "rslock", stray_message::before_the_renewal_is_sent;
+        stray_message_of_rslock: "rslock", stray_message::before_the_renewal_is_sent;
     }
     "true cause" {
         false_cause_of_go_redsync: "go-redsync", lost_key::is_reported_as_taken;
@@ -54,7 +54,7 @@ reproduced! {
         orphan_of_bsm_redislock: "bsm-redislock", late_commands::orphan_after_timeout;
         orphan_of_redis_py: "redis-py", late_commands::orphan_after_reconnect;
         orphan_of_node_redlock: "node-redlock", late_commands::orphan_after_reconnect;
-        orphan_of_rslock_nightly: "rslock", late_commands::orphan_after_reconnect;
+        orphan_of_rslock: "rslock", late_commands::orphan_after_reconnect;
     }
     "no zombie" {
         zombie_of_go_redsync: "go-redsync", late_renewal::zombie;
@@ -66,10 +66,10 @@ reproduced! {
         leftover_of_bsm_redislock: "bsm-redislock", late_commands::leftover;
     }
     "window exclusion" {
-        two_holders_of_rslock_nightly: "rslock", failed_renewal::admits_another_holder;
+        two_holders_of_rslock: "rslock", failed_renewal::admits_another_holder;
     }
     "validity is backed" {
-        unbacked_validity_of_rslock_nightly: "rslock", failed_renewal::deletes_a_valid_lock;
+        unbacked_validity_of_rslock: "rslock", failed_renewal::deletes_a_valid_lock;
     }
     "continuity" {
         holder_in_between_of_go_redsync: "go-redsync", lost_key::hides_another_holder;

@@ -38,27 +38,17 @@ impl Release {
     }
 }
 
-static DB5FA1C: Release = Release::new("db5fa1c9a431ba881b5e5dbbb37a5eef8c471dba", &[]);
-
-static B36F5D9: Release = Release::new("b36f5d9c11670903f66e700fe2dec3b9ec232248", &["hand_over"]);
-
-static V0_1_1: Release =
-    Release::new("1d794d2108d48b62cf521b48e800638229a0cc80", &["hand_over", "label"]);
-
-static V0_1_2: Release =
-    Release::new("d72e991d0b781af07051818443fe567c9cf12b2e", &["hand_over", "label"]);
-
-static V0_1_3: Release =
-    Release::new("dfb613dc7d509eae16b0f79bfd68015fb2fb2b6d", &["hand_over", "label"]);
-
-static V0_1_4: Release =
-    Release::new("26d07f72ca73b440f3334699e007dad6c193dba5", &["hand_over", "label"]);
-
-static V0_1_5: Release =
-    Release::new("726dfce203cc79e52a0bae4ea27c827b57303d7b", &["hand_over", "label"]);
-
-static V0_1_6: Release =
-    Release::new("d8daf8d13f1bf8fe75a330441a1ce77830fd7b87", &["hand_over", "label"]);
+/// From the oldest to the latest. `cli/tests/released/README.md` has their versions.
+static RELEASES: [Release; 8] = [
+    Release::new("db5fa1c9a431ba881b5e5dbbb37a5eef8c471dba", &[]),
+    Release::new("b36f5d9c11670903f66e700fe2dec3b9ec232248", &["hand_over"]),
+    Release::new("1d794d2108d48b62cf521b48e800638229a0cc80", &["hand_over", "label"]),
+    Release::new("d72e991d0b781af07051818443fe567c9cf12b2e", &["hand_over", "label"]),
+    Release::new("dfb613dc7d509eae16b0f79bfd68015fb2fb2b6d", &["hand_over", "label"]),
+    Release::new("26d07f72ca73b440f3334699e007dad6c193dba5", &["hand_over", "label"]),
+    Release::new("726dfce203cc79e52a0bae4ea27c827b57303d7b", &["hand_over", "label"]),
+    Release::new("d8daf8d13f1bf8fe75a330441a1ce77830fd7b87", &["hand_over", "label"]),
+];
 
 /// Builds [`SOURCE`] as a program of the released package, with that release's dependencies.
 fn build(commit: &str, abilities: &[&str]) -> Option<PathBuf> {
@@ -259,40 +249,36 @@ fn assert_compatible(release: &Release, urls: &[String], servers: &[Server], dat
     }
 }
 
-/// Defines a module with the tests that every release gets, and any further ones.
-macro_rules! test_release {
-    ($module:ident, $release:ident $(, $further:ident)*) => {
-        test_release!(
-            $module, $release:
-            one_and_three_servers_of_every_program,
-            a_database_number_in_every_kind_of_url,
-            a_cluster,
-            a_lease_that_is_repaired_at_every_server,
-            a_moved_lock_or_counter_is_noticed
-            $(, $further)*
-        );
-    };
-    ($module:ident, $release:ident: $($test:ident),*) => {
-        mod $module {
+/// Defines a module with tests that call these functions for the latest release, or in the large size for all.
+macro_rules! for_each_release {
+    ($($test:ident),*) => {
+        mod for_each_release {
             $(#[test]
-            #[ignore = "builds a release from the git history"]
+            #[ignore = "builds releases from the git history"]
+            #[expect(clippy::print_stderr, reason = "names the release that fails")]
             fn $test() {
-                super::$test(&super::$release);
+                for release in super::RELEASES.iter().rev().take(leasehold_test_size::sized(1, usize::MAX)) {
+                    eprintln!("release {}", release.commit);
+                    super::$test(release);
+                }
             })*
         }
     };
 }
 
-test_release!(db5fa1c_nightly, DB5FA1C);
-test_release!(b36f5d9_nightly, B36F5D9);
-test_release!(v0_1_1_nightly, V0_1_1, read_each_others_labels);
-test_release!(v0_1_2_nightly, V0_1_2, read_each_others_labels);
-test_release!(v0_1_3_nightly, V0_1_3, read_each_others_labels);
-test_release!(v0_1_4_nightly, V0_1_4, read_each_others_labels);
-test_release!(v0_1_5_nightly, V0_1_5, read_each_others_labels);
-test_release!(v0_1_6, V0_1_6, read_each_others_labels);
+for_each_release!(
+    one_and_three_servers_of_every_program,
+    a_database_number_in_every_kind_of_url,
+    a_cluster,
+    a_lease_that_is_repaired_at_every_server,
+    a_moved_lock_or_counter_is_noticed,
+    read_each_others_labels
+);
 
 fn read_each_others_labels(release: &Release) {
+    if !release.has("label") {
+        return;
+    }
     let servers = servers(1);
     let urls = urls(&servers);
     let Some(mut old) = OldClient::start(release, &urls) else { return };

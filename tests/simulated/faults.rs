@@ -377,6 +377,6 @@ async fn under_faults_the_lock_excludes_and_leaves_no_keys() {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
-async fn under_faults_the_lock_with_repair_excludes_and_leaves_no_keys_nightly() {
+async fn under_faults_the_lock_with_repair_excludes_and_leaves_no_keys() {
     contend_under_faults(true, 2).await;
 }

@@ -11,7 +11,7 @@ use crate::{ms, take};
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
-async fn a_lock_is_held_for_a_day_and_released_nightly() {
+async fn a_lock_is_held_for_a_day_and_released() {
     let nodes = Nodes::start(3);
     let client = Client::connect(&nodes).await.unwrap();
     let guard = client.acquire("k").await.unwrap();
@@ -148,7 +148,7 @@ async fn silent_connections_do_not_end_short_leases() {
 /// While one of three nodes does not answer, work goes on: only the first release waits for it.
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
-async fn a_silent_node_does_not_slow_down_every_lock_nightly() {
+async fn a_silent_node_does_not_slow_down_every_lock() {
     let nodes = Nodes::start(3);
     nodes.set_delay(|_| Duration::from_millis(1));
     let client = Client::connect(&nodes).await.unwrap();

@@ -295,7 +295,7 @@ async fn shares(tasks: [usize; 2], hold: Duration, wake_up: bool, limit: Duratio
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
-async fn of_two_clients_none_gets_a_lock_much_more_often_than_the_other_nightly() {
+async fn of_two_clients_none_gets_a_lock_much_more_often_than_the_other() {
     for tasks in [[20, 1], [1, 1], [20, 20]] {
         for (hold, wake_up) in [(10, false), (10, true), (1_000, false)] {
             let shares = shares(tasks, ms(hold), wake_up, MINUTE).await;
@@ -308,7 +308,7 @@ async fn of_two_clients_none_gets_a_lock_much_more_often_than_the_other_nightly(
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
-async fn leaving_the_lock_to_others_costs_a_client_a_twentieth_of_the_time_nightly() {
+async fn leaving_the_lock_to_others_costs_a_client_a_twentieth_of_the_time() {
     let [alone, _] = shares([20, 0], ms(5), false, MINUTE).await;
     let without_pauses = 60_000 / 6;
     assert!(alone > without_pauses * 9 / 10, "{alone}");

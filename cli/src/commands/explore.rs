@@ -198,11 +198,12 @@ mod tests {
 
     #[test]
     #[ignore = "slow"]
-    fn a_path_is_described_and_drawn_nightly() {
+    fn a_path_is_described_and_drawn() {
         let case = ScopeName::Quick.cases(Overrides::default()).remove(0);
         let scope = Scope::new(case.settings).unwrap();
         let model = ExplorerModel::<3, 1>(WorldModel::new(scope, Reduction::Time));
-        let checker = model.checker().spawn_bfs().join();
+        let wanted = stateright::HasDiscoveries::AnyOf(["no stray message"].into());
+        let checker = model.checker().finish_when(wanted).spawn_bfs().join();
         let path = checker.discovery("no stray message").unwrap();
         let model = checker.model();
         let (state, step) = path.clone().into_vec().remove(0);

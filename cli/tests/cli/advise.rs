@@ -76,7 +76,7 @@ fn with_pauses_longer_than_every_ttl_nothing_is_recommended() {
 
 #[test]
 #[ignore = "slow"]
-fn the_same_seed_gives_the_same_output_nightly() {
+fn the_same_seed_gives_the_same_output() {
     let lossy = ["--pause", "9s", "--pauses-per-hour", "60", "--seed", "7"];
     let ended = usual(&lossy);
     assert_eq!(ended, usual(&lossy));

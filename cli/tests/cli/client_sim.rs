@@ -17,7 +17,7 @@ const PLAN: &str = r#"{"seed":1,"nodes":1,"delay_ms":1,"ttl_ms":5000,"clients":[
 /// These seeds miss one of the rare situations by chance.
 #[test]
 #[ignore = "slow"]
-fn a_campaign_covers_everything_and_finds_nothing_wrong_nightly() {
+fn a_campaign_covers_everything_and_finds_nothing_wrong() {
     let folder = tempfile::tempdir().unwrap();
     let arguments = ["sim", "--client", "--seeds", "8000..9000", "--json"];
     let Ended { code, stdout, stderr } = leasehold(folder.path(), &arguments);

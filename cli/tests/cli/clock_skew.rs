@@ -27,7 +27,7 @@ fn assert_verdict(lock: &str, clocks: &str, fails: bool) -> Folder {
 
 #[test]
 #[ignore = "slow"]
-fn every_library_survives_a_drift_within_its_margin_and_no_large_jump_nightly() {
+fn every_library_survives_a_drift_within_its_margin_and_no_large_jump() {
     for library in Library::ALL {
         let lock = safe(library) + "nodes = 1\n";
         // Some libraries have no margin, so their users must keep one.
@@ -143,7 +143,7 @@ fn one_jump_among_an_even_number_of_servers_gives_no_second_holder() {
 #[cfg(all(feature = "servers", target_os = "linux"))]
 #[test]
 #[ignore = "slow"]
-fn real_servers_repeat_a_jump_of_the_given_size_nightly() {
+fn real_servers_repeat_a_jump_of_the_given_size() {
     let folder = assert_verdict(&safe(Library::Leasehold), "jump = '7123ms'", true);
     for name in ["lock-two_holders", "lock-sim-two_holders"] {
         folder.expect(

@@ -181,7 +181,7 @@ const ONE_CLIENT: [&str; 5] = ["check", "--lifecycle", "joined", "--clients", "1
 
 #[test]
 #[ignore = "slow"]
-fn a_verdict_that_differs_from_the_expected_one_is_reported_nightly() {
+fn a_verdict_that_differs_from_the_expected_one_is_reported() {
     let folder = tempfile::tempdir().unwrap();
     let built_in = fs::read_to_string(root().join("cli/expected.json")).unwrap();
     let check = |text: &str| {
@@ -215,7 +215,7 @@ fn check_settings(folder: &Path, settings: &str) -> leasehold_tests::command::En
 
 #[test]
 #[ignore = "slow"]
-fn the_scope_in_a_file_is_searched_nightly() {
+fn the_scope_in_a_file_is_searched() {
     let folder = tempfile::tempdir().unwrap();
     let documentation = fs::read_to_string(root().join("docs/internals/checker.md")).unwrap();
     let (_, example) = documentation.split_once("```json\n").unwrap();
@@ -251,7 +251,7 @@ fn the_error_names_the_invalid_setting_in_a_file() {
 
 #[test]
 #[ignore = "slow"]
-fn a_mutant_is_reported_with_the_case_and_the_violated_property_nightly() {
+fn a_mutant_is_reported_with_the_case_and_the_violated_property() {
     let folder = tempfile::tempdir().unwrap();
     let arguments = [&ONE_CLIENT[..], &["--mutant", "no-kill-after-reset"]].concat();
     let ended = leasehold(folder.path(), &arguments);

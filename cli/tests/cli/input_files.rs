@@ -24,7 +24,7 @@ fn assert_refused(files: &Files, line: &str, expected: &[&str]) {
 
 #[test]
 #[ignore = "slow"]
-fn encodings_line_ends_and_comments_change_nothing_nightly() {
+fn encodings_line_ends_and_comments_change_nothing() {
     let files = Files::new();
     for (name, line) in FORMATS {
         let result = || {

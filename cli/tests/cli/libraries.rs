@@ -36,7 +36,7 @@ fn a_missing_library_is_skipped_unless_all_are_required() {
 
 #[test]
 #[ignore = "needs other programs"]
-fn this_library_is_correct_under_all_faults_nightly() {
+fn this_library_is_correct_under_all_faults() {
     let mut exercised = BTreeSet::new();
     lengthening(3_500, |trial_ms| {
         let options = options(vec![Library::Leasehold, Library::LeaseholdUnguarded], trial_ms);

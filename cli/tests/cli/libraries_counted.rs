@@ -18,7 +18,7 @@ fn validate(program: Program, trial: &str) -> (i32, Vec<Value>) {
 
 #[test]
 #[ignore = "needs other programs"]
-fn renewals_without_scripts_are_counted_and_a_trial_without_any_fails_nightly() {
+fn renewals_without_scripts_are_counted_and_a_trial_without_any_fails() {
     for program in
         [Program::Redis8_6, Program::Valkey9_1].into_iter().filter(|it| is_installed(*it))
     {

@@ -137,7 +137,7 @@ fn the_line_after_the_verdict_names_an_assumed_end_of_the_work() {
 
 #[test]
 #[ignore = "slow"]
-fn the_simulator_agrees_with_the_checker_on_every_usage_nightly() {
+fn the_simulator_agrees_with_the_checker_on_every_usage() {
     let table = include_str!("../../../reports/library_verdicts.md");
     for usage in Usage::all() {
         let start = format!("| {} | {} |", usage.library, usage.name);
@@ -214,7 +214,7 @@ fn the_file_from_init_fails_with_issue_158() {
 
 #[test]
 #[ignore = "slow"]
-fn init_writes_a_file_for_every_command_and_replaces_none_nightly() {
+fn init_writes_a_file_for_every_command_and_replaces_none() {
     for library in Library::ALL {
         let code = i32::from(library != Library::Leasehold);
         let folder = Folder::with("mine.toml", "# mine");
@@ -435,7 +435,7 @@ fn annotations_point_to_the_line_and_artifacts_do_not_collide() {
 
 #[test]
 #[ignore = "slow"]
-fn a_bare_check_begins_with_one_screen_of_answers_nightly() {
+fn a_bare_check_begins_with_one_screen_of_answers() {
     let folder = Folder::with("unused", "");
     let mut check = command(folder.0.path(), &["check"]).spawn().unwrap();
     let lines = BufReader::new(check.stdout.take().unwrap()).lines().map(Result::unwrap);
@@ -505,7 +505,7 @@ fn simulated_errors() -> (Folder, Vec<Value>) {
 
 #[test]
 #[ignore = "slow"]
-fn a_printed_seed_replays_its_failure_nightly() {
+fn a_printed_seed_replays_its_failure() {
     let (folder, errors) = simulated_errors();
     let text = folder.run("sim 'my lock.toml' --seeds 0..200 --verbose", 1);
     for error in errors {

@@ -48,7 +48,7 @@ fn each_has_the_errors_of_its_library() {
 
 #[test]
 #[ignore = "slow"]
-fn reported_bugs_are_found_until_they_are_fixed_nightly() {
+fn reported_bugs_are_found_until_they_are_fixed() {
     for (name, cause, [bug, fix], [before, wrong_fix]) in [
         (
             "go-redsync-4.12.0",
@@ -76,7 +76,7 @@ fn reported_bugs_are_found_until_they_are_fixed_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_fault_at_one_server_is_shown_with_all_servers_nightly() {
+fn a_fault_at_one_server_is_shown_with_all_servers() {
     for (library, fields, nodes) in [
         ("go-redsync", "faults = ['amnesia']", 2),
         ("go-redsync", "faults = ['amnesia']", 3),
@@ -124,7 +124,7 @@ const WAITING: &str = "library = 'custom'\nnodes = 3\nttl = '10s'\nrenew_every =
 
 #[test]
 #[ignore = "slow"]
-fn two_holders_on_several_servers_are_found_without_rivals_nightly() {
+fn two_holders_on_several_servers_are_found_without_rivals() {
     // No rival stands for a client with two commands. And on one server, the error also fails the renewal.
     let text = WAITING.replace("set_nx_px", "setnx_then_expire")
         + "calls.late_reply = 'rejected'\ncalls.renewal_releases = 'on_error'\n\

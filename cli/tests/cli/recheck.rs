@@ -222,7 +222,7 @@ fn the_clean_up_of_a_try_is_not_taken_for_the_release() {
 
 #[test]
 #[ignore = "slow"]
-fn every_cause_can_be_asked_for_nightly() {
+fn every_cause_can_be_asked_for() {
     let folder = Folder::with("lock.toml", fixed());
     let of_leases = leasehold_sim::Cause::ALL.map(leasehold_sim::Cause::failure);
     for cause in of_leases.into_iter().chain(leasehold_world::Named::CAUSES).map(|it| it.id()) {

@@ -187,7 +187,7 @@ fn expected_verdicts_are_compared() {
 /// The file has every search of that release. Some are now in other scopes, and others are new.
 #[test]
 #[ignore = "slow"]
-fn all_expected_verdicts_of_the_release_are_met_nightly() {
+fn all_expected_verdicts_of_the_release_are_met() {
     let (code, result) = Files::new().json("check --expected all-expected.json");
     assert_eq!((code, &result["mismatches"]), (0, &json!([])));
 }

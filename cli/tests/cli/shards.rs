@@ -42,7 +42,7 @@ fn assert_ends(files: &Files, line: &str, code: i32, words: &str) {
 
 #[test]
 #[ignore = "slow"]
-fn the_merge_of_all_shards_equals_a_single_run_nightly() {
+fn the_merge_of_all_shards_equals_a_single_run() {
     for (line, code) in [
         ("sim --seeds 7..1500", 0),
         ("sim --lifecycle detached --seeds 0..100", 1),
@@ -157,7 +157,7 @@ fn a_digest_that_javascript_has_rounded_is_restored() {
 
 #[test]
 #[ignore = "slow"]
-fn sigterm_keeps_the_results_so_far_nightly() {
+fn sigterm_keeps_the_results_so_far() {
     let files = Files::new();
     files.write(
         "lock.toml",

@@ -24,7 +24,7 @@ fn compare(scope: &Small, simulated: &Settings, runs: u64) -> Result<Inclusion, 
 
 #[test]
 #[ignore = "slow"]
-fn every_simulated_state_was_visited_by_the_checker_nightly() {
+fn every_simulated_state_was_visited_by_the_checker() {
     let simulate = |seed, scope| record_plan(&Plan::in_ticks(seed, scope)).1;
     let results = check_small_scopes(&simulate, &CONTROL);
     let results = results.unwrap_or_else(|(scope, error)| panic!("{scope}: {error}"));

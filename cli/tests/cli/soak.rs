@@ -28,7 +28,7 @@ fn the_library_survives_a_minute_of_faults() {
 
 #[test]
 #[ignore = "slow"]
-fn overlaps_are_detected_when_clocks_run_too_fast_nightly() {
+fn overlaps_are_detected_when_clocks_run_too_fast() {
     lengthening(15_000, |run_ms| {
         let time = format!("{run_ms}ms");
         let output = soak(&["--for", &time, "--fast-clocks", "--json"]).output().unwrap();
@@ -54,7 +54,7 @@ fn has_lease(path: &Path) -> bool {
 
 #[test]
 #[ignore = "slow"]
-fn a_stopped_soak_reports_its_results_and_leaves_no_files_nightly() {
+fn a_stopped_soak_reports_its_results_and_leaves_no_files() {
     let folder = tempfile::tempdir().unwrap();
     let mut command = soak(&["--for", "9m", "--write", folder.path().to_str().unwrap()]);
     command.env("TMPDIR", folder.path());

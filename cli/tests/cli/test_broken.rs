@@ -38,7 +38,7 @@ fn a_release_that_is_never_sent_after_its_comparison_is_found() {
 
 #[test]
 #[ignore = "slow"]
-fn a_copy_that_fails_after_its_wait_is_found_unless_it_fails_after_any_other_nightly() {
+fn a_copy_that_fails_after_its_wait_is_found_unless_it_fails_after_any_other() {
     let job = |end| {
         format!(
             "waited=0; until take lock:a; do waited=1; sleep 0.05; done
@@ -51,7 +51,7 @@ fn a_copy_that_fails_after_its_wait_is_found_unless_it_fails_after_any_other_nig
 
 #[test]
 #[ignore = "slow"]
-fn a_service_that_checks_and_then_sets_is_not_told_of_clocks_nightly() {
+fn a_service_that_checks_and_then_sets_is_not_told_of_clocks() {
     let service = "while true; do
         ask EXISTS lock:a || { ask SET lock:a 1 EX 5; work; ask DEL lock:a; }; sleep 0.3; done";
     let tested = Tested::script(&["--for", "3s"], service);

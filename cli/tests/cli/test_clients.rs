@@ -46,7 +46,7 @@ fn wait_is_confirmed_and_the_result_says_so() {
 
 #[test]
 #[ignore = "slow"]
-fn the_servers_pose_only_for_a_client_that_insists_nightly() {
+fn the_servers_pose_only_for_a_client_that_insists() {
     let slots = format!("{CLI} CLUSTER SLOTS | grep -qx $REDIS_PORT");
     let listed = format!("{CLI} SENTINEL MASTERS | grep -qx shop");
     for (start, pose) in [
@@ -72,7 +72,7 @@ fn the_servers_pose_only_for_a_client_that_insists_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn the_name_of_a_primary_is_also_read_from_the_run_that_met_a_sentinel_nightly() {
+fn the_name_of_a_primary_is_also_read_from_the_run_that_met_a_sentinel() {
     // As redis-py 6, this client names no primary if the server is no Sentinel.
     let needs = |name: &str| {
         format!(
@@ -102,7 +102,7 @@ fn only_the_variables_of_the_test_are_expanded_and_spring_gets_its_own() {
 
 #[test]
 #[ignore = "slow"]
-fn a_flood_of_output_is_refused_while_it_lasts_nightly() {
+fn a_flood_of_output_is_refused_while_it_lasts() {
     let folder = tempfile::tempdir().unwrap();
     let flood = "yes 'importing one more order' | head -n 1000000; touch ended";
     let (_, text) = leasehold(folder.path(), &["test", "--quiet", "--", "sh", "-c", flood]).quiet();
@@ -112,7 +112,7 @@ fn a_flood_of_output_is_refused_while_it_lasts_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn sigterm_reaches_a_job_once_behind_launchers_nightly() {
+fn sigterm_reaches_a_job_once_behind_launchers() {
     let plan = "hazard = 'two_holders'\nlock = 'lock:a'\ncopies = 2\nfaults = ['term work#1']";
     let dying = "sh -c 'JOB; true' | cat";
     let forwarding = r#"JOB & trap "kill $!; sleep 0.3; exit" TERM; wait"#;

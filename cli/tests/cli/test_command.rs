@@ -35,9 +35,9 @@ fn shell(folder: &TempDir, options: &[&str], script: &str) -> Ended {
 
 #[test]
 #[ignore = "needs other programs"]
-fn a_plan_shows_its_timeline_on_every_server_until_the_mistake_is_fixed_nightly() {
+fn a_plan_shows_its_timeline_on_every_server_until_the_mistake_is_fixed() {
     let folder = with_plan(&format!("\u{feff}{}", PLAN.replace('\n', "\r\n")));
-    for server in programs() {
+    for server in programs().step_by(leasehold_test_size::sized(3, 1)) {
         let options =
             ["--replay", "plan.toml", "--server", program_path(server).unwrap().to_str().unwrap()];
         let (code, text) = test_in(&folder, &options, "plain_del steps=6").quiet();

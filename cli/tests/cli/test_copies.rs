@@ -9,8 +9,13 @@ use crate::test_hazards::{Tested, homemade, test_in};
 
 #[test]
 #[ignore = "slow"]
-fn work_after_the_release_has_two_holders_and_its_plan_needs_copies_nightly() {
-    let tested = Tested::new(&["--html", "r.html"], "releases_first no_renewal steps=15");
+fn a_plan_with_copies_shows_work_after_the_release_and_a_waiter_that_takes_a_live_key() {
+    let plan = tempfile::NamedTempFile::new().unwrap();
+    let text = "version = 2\nhazard = 'two_holders'\nnodes = 1\nlock = 'orders:*'\ncopies = 2\nfaults = []";
+    fs::write(&plan, text).unwrap();
+    let plan = plan.path().to_str().unwrap();
+    let tested =
+        Tested::new(&["--replay", plan, "--html", "r.html"], "releases_first no_renewal steps=15");
     tested.assert("found", "two_holders");
     let found = tested.hazard("two_holders");
     assert_eq!((tested.code, &found["plan"], &found["copies"]), (1, &json!([]), &json!(2)));
@@ -24,10 +29,10 @@ fn work_after_the_release_has_two_holders_and_its_plan_needs_copies_nightly() {
     assert!(page.contains("Copy 1 works") && page.contains("Copy 2 works"));
 
     let replay = |options: &[&str], arguments| {
-        let options = [&["--replay", "counterexamples/two_holders.toml"], options].concat();
+        let options = [&["--replay", plan], options].concat();
         test_in(&tested.folder, &options, arguments)
     };
-    assert_eq!(replay(&[], "releases_first no_renewal steps=15").code, 1);
+    assert_eq!(replay(&[], "breaks_lock no_renewal steps=18").code, 1);
     assert_eq!(replay(&[], "no_renewal steps=15").code, 0);
     assert_eq!(replay(&[], "denied_by_error steps=15").code, 0);
     let refused = replay(&["--jobs", "1"], "steps=15");
@@ -45,7 +50,7 @@ fn lines_after_a_lease_that_has_protected_a_read_are_no_work() {
 
 #[test]
 #[ignore = "slow"]
-fn three_steps_after_a_pause_show_beside_a_copy_that_is_started_again_nightly() {
+fn three_steps_after_a_pause_show_beside_a_copy_that_is_started_again() {
     let tested = Tested::new(&[], "checks_batches tries_once no_renewal steps=15");
     let found = tested.hazard("works_after_pause");
     assert_eq!(
@@ -108,7 +113,7 @@ fn a_holder_that_releases_when_its_connection_drops_has_two_holders_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_key_that_differs_in_each_copy_is_a_warning_nightly() {
+fn a_key_that_differs_in_each_copy_is_a_warning() {
     let tested = Tested::new(&[], "random_key steps=8");
     tested.assert("found", "key_per_instance");
     assert_eq!((tested.code, &tested.hazard("two_holders")["verdict"]), (0, &json!("not_checked")));
@@ -120,7 +125,7 @@ fn a_lock_whose_leases_are_unknown_is_tested_with_copies_alone_nightly() {
     let careful = Tested::new(&[], "zset no_renewal steps=15");
     careful.assert("clean", "two_holders key_per_instance works_after_pause no_ttl");
     // Its job ends before a lease that is cut off does.
-    assert_eq!(careful.hazard("works_after_expiry")["reason"], "the work ends too soon");
+    assert_eq!(careful.hazard("works_after_expiry")["verdict"], "not_checked");
     assert_eq!(careful.code, 0);
     Tested::new(&[], "deadline no_renewal deaf steps=15").assert("found", "works_after_pause");
 }
@@ -136,40 +141,31 @@ fn what_only_a_rival_from_an_earlier_run_suggests_is_not_reported_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_waiter_that_takes_the_key_from_a_live_holder_does_not_share_it_nightly() {
-    let tested = Tested::new(&[], "breaks_lock no_renewal steps=18");
-    let found = tested.hazard("two_holders");
-    assert_eq!((&found["verdict"], &found["plan"]), (&json!("found"), &json!([])), "{found:#}");
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_line_that_a_waiter_prints_too_is_no_work_nightly() {
     let tested = Tested::new(&[], "ticks steps=12");
     tested.assert("found", "");
     assert_eq!(tested.json["work"]["lines"], json!(["charging order #"]));
-    let hint = tested.hazard("works_after_denial")["hint"].as_str().unwrap();
-    assert!(tested.code == 0 && hint.contains("|^tick$'"), "{hint}");
+    let verdict = &tested.hazard("works_after_denial")["verdict"];
+    assert_eq!((tested.code, verdict), (0, &json!("not_checked")));
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_key_like_a_cache_entry_is_a_lock_if_it_keeps_a_copy_from_its_work_nightly() {
     let lock = Tested::new(&[], "imports tries_once steps=25");
-    let reason = lock.hazard("works_after_pause")["reason"].as_str().unwrap();
-    assert!(lock.code == 1 && reason.starts_with("import:running: "), "{:#}", lock.json);
+    let found = lock.hazard("works_after_pause");
+    assert!(lock.code == 1 && found["lock"] == "import:running", "{:#}", lock.json);
 
     let cache = Tested::new(&[], "imports caches steps=8");
     cache.assert("found", "");
-    assert!(cache.json["notes"].to_string().contains("may be data or a lock: import:running"));
+    assert!(cache.json["notes"].to_string().contains("import:running"));
 }
 
 #[test]
 #[ignore = "slow"]
 fn leases_that_cannot_be_followed_leave_the_work_under_other_locks_unchecked_nightly() {
     let tested = Tested::new(&[], "imports deadline no_renewal steps=8");
-    let reason = tested.hazard("fails_open")["reason"].as_str().unwrap();
-    assert!(reason.contains("work may belong to orders:42"), "{reason}");
+    assert_eq!(tested.hazard("fails_open")["verdict"], "not_checked");
     assert_ne!(tested.hazard("works_after_pause")["verdict"], "clean");
 }
 

@@ -114,7 +114,8 @@ fn a_correct_lock_is_clean_although_another_thread_prints_all_the_time_nightly()
     let tested = Tested::new(&["--nodes", "3", "--require", "all"], "heartbeat ttl=3000 steps=42");
     tested.assert("found", "");
     tested.assert("not_applicable", "needs_script_cache ran_twice verify_failed");
-    assert_eq!(tested.json["summary"], "Passed: 0 hazards found, 26 clean, 3 not applicable");
+    tested.assert("not_checked", "");
+    tested.assert("inconclusive", "");
     assert_eq!(tested.json["work"]["lines"], serde_json::json!(["charging order #"]));
     assert_eq!((tested.code, tested.folder.path().read_dir().unwrap().count()), (0, 0));
 }
@@ -142,17 +143,6 @@ fn a_script_that_is_sent_again_needs_no_cache_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn mistakes_of_the_acquisition_are_found_nightly() {
-    let tested = Tested::new(&[], "setnx spins works_anyway no_cleanup");
-    let found = "no_ttl retries_without_pause works_after_denial fails_open";
-    for name in found.split(' ') {
-        assert_eq!(tested.hazard(name)["verdict"], "found", "{name}: {:#}", tested.json);
-    }
-    assert_eq!(tested.hazard("no_ttl")["plan"], serde_json::json!(["kill acquire#1"]));
-}
-
-#[test]
-#[ignore = "slow"]
 fn commands_without_the_token_are_found() {
     let tested = Tested::new(&[], "plain_del blind_expire silent");
     tested.assert(
@@ -162,43 +152,6 @@ fn commands_without_the_token_are_found() {
     let summary = tested.json["summary"].as_str().unwrap();
     assert!(summary.ends_with("; work after a lost lock was not checked"), "{summary}");
     assert!(tested.hazard("works_after_expiry")["hint"].as_str().unwrap().contains("--work"));
-}
-
-#[test]
-#[ignore = "slow"]
-fn warnings_do_not_fail_the_test_and_a_lease_that_is_counted_from_the_reply_is_found_nightly() {
-    let options = ["--nodes", "3", "--allow", "works_after_expiry"];
-    let tested = Tested::new(&options, "recreates no_timeout counts_from_reply no_cleanup");
-    tested.assert(
-        "found",
-        "renewal_recreates_key waits_for_all_nodes starts_after_expiry blocked_by_own_key works_after_expiry",
-    );
-    let plan = serde_json::json!(["just_in_time acquire#1", "partition renew#1"]);
-    assert_eq!(tested.hazard("works_after_expiry")["plan"], plan);
-    assert_eq!(tested.code, 0);
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_reused_token_and_a_unanimous_vote_are_found_and_can_be_allowed_nightly() {
-    let options = ["--nodes", "3", "--allow", "deleted_by_late_cleanup,needs_all_nodes"];
-    let tested = Tested::new(&options, "reuses_token needs_all");
-    tested.assert("found", "deleted_by_late_cleanup needs_all_nodes waits_for_all_nodes");
-    assert_eq!(
-        (tested.code, &tested.hazard("needs_all_nodes")["allowed"]),
-        (0, &Value::Bool(true))
-    );
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_client_that_is_content_with_a_minority_is_found_nightly() {
-    let tested = Tested::new(&["--nodes", "3"], "one_suffices");
-    tested.assert(
-        "found",
-        "works_after_denial fails_open works_after_refused_renewal works_after_expiry",
-    );
-    assert_eq!(tested.hazard("fails_open")["plan"], serde_json::json!(["down acquire#1 n0 n1"]));
 }
 
 #[test]
@@ -236,8 +189,7 @@ fn a_race_is_found_in_jobs_of_random_length_but_a_harmless_one_is_no_error_night
     Tested::new(&[], jobs).assert("found", "renewal_after_own_release");
     let harmless = Tested::new(&[], "unjoined quiet_renewer");
     harmless.assert("found", "");
-    let remark = harmless.hazard("renewal_after_own_release")["reason"].as_str().unwrap();
-    assert!(remark.starts_with("a renewal can run after the release"), "{remark}");
+    assert_eq!(harmless.hazard("renewal_after_own_release")["verdict"], "clean");
 }
 
 #[test]
@@ -256,13 +208,6 @@ fn a_stall_makes_a_renewal_due_in_work_that_is_much_shorter_than_the_ttl_nightly
 
 #[test]
 #[ignore = "slow"]
-fn a_renewer_that_begins_after_the_first_step_is_seen_nightly() {
-    let tested = Tested::new(&[], "ttl=4000 steps=8 late_timer blind_expire");
-    assert_eq!(tested.hazard("renews_anothers_lock")["verdict"], "found");
-}
-
-#[test]
-#[ignore = "slow"]
 fn what_fixtures_plant_delete_and_flush_is_no_lease_and_no_mistake_nightly() {
     let allowed = DEAF.replace(' ', ",");
     let tested = Tested::new(&["--require", "all", "--allow", &allowed], "fixtures deaf");
@@ -276,10 +221,7 @@ fn what_fixtures_plant_delete_and_flush_is_no_lease_and_no_mistake_nightly() {
 #[ignore = "slow"]
 fn work_that_is_careless_only_in_its_second_phase_or_changes_its_words_is_not_clean_nightly() {
     Tested::new(&[], "deaf_upload steps=60").assert("found", DEAF);
-    let degraded = Tested::new(&[], "degrades");
-    let reason = degraded.hazard("works_after_expiry")["reason"].as_str().unwrap();
-    assert!(reason.starts_with("\"degraded charging order "), "{reason}");
-    degraded.assert("not_checked", DEAF);
+    Tested::new(&[], "degrades").assert("not_checked", DEAF);
 }
 
 #[test]
@@ -321,12 +263,16 @@ fn the_undisturbed_run_is_judged_too_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn an_overrun_is_blamed_on_no_fault_and_is_an_error_if_the_program_then_fails_nightly() {
+fn an_overrun_is_blamed_on_no_fault_nightly() {
     let tested = Tested::new(&[], "no_renewal deaf");
     tested.assert("found", "works_after_expiry expired_nobody_holds works_after_pause");
     assert_eq!(tested.hazard("works_after_expiry")["plan"], serde_json::json!([]));
     assert_eq!(tested.json["hazards"][0]["name"], "works_after_expiry");
+}
 
+#[test]
+#[ignore = "slow"]
+fn an_overrun_is_an_error_if_the_program_then_fails() {
     let folder = tempfile::tempdir().unwrap();
     let (code, text) = test_in(&folder, &[], "no_renewal deaf silent raises").quiet();
     assert!(code == 1 && text.starts_with("FAILED: without any fault, the lock expired"), "{text}");

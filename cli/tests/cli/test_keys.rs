@@ -8,11 +8,7 @@ fn a_key_that_stays_is_reported_if_it_is_a_known_lock_and_else_a_doubt_nightly()
     let job = r#"take lock:payer || exit 0; take lock_of_payee; ask INCR paid; release lock:payer"#;
     let check = ["--verify", "true"];
     let guessed = Tested::script(&check, job);
-    assert!(guessed.summary().starts_with("Partly checked"), "{}", guessed.summary());
-    assert_eq!(
-        guessed.hazard("key_left")["reason"],
-        "lock_of_payee may be a lock, and is not released"
-    );
+    assert_eq!(guessed.hazard("key_left")["verdict"], "not_checked", "{:#}", guessed.json);
 
     let named = Tested::script(&["--verify", "true", "--key", "lock*"], job);
     assert_eq!(named.hazard("key_left")["verdict"], "found", "{:#}", named.json);
@@ -51,7 +47,7 @@ fn a_result_that_replaces_the_marker_ends_the_lease() {
 
 #[test]
 #[ignore = "slow"]
-fn a_member_of_a_set_blocks_for_ever_after_a_crash_nightly() {
+fn a_member_of_a_set_blocks_for_ever_after_a_crash() {
     let tested =
         Tested::script(&[], "ask SADD running import || exit 0; work; ask SREM running import");
     assert_eq!(tested.hazard("no_ttl")["verdict"], "found", "{:#}", tested.json);

@@ -163,7 +163,7 @@ fn a_script_of_python_has_its_lines_beside_an_own_sitecustomize() {
 
 #[test]
 #[ignore = "needs Python"]
-fn a_thread_of_python_is_a_librarys_only_if_we_know_the_users_code_nightly() {
+fn a_thread_of_python_is_a_librarys_only_if_we_know_the_users_code() {
     let install = "cp job.py lib/app.py; echo >>lib/client-1.dist-info/RECORD; echo app.py,, >>lib/client-1.dist-info/RECORD";
     let install_all = format!("{install}; echo sitecustomize.py,, >>lib/client-1.dist-info/RECORD");
     let in_thread = "import threading, importlib; threading.Thread(target=importlib.import_module, args=['app']).start()";
@@ -178,7 +178,7 @@ fn a_thread_of_python_is_a_librarys_only_if_we_know_the_users_code_nightly() {
 
 #[test]
 #[ignore = "needs Python"]
-fn a_task_of_python_has_the_line_that_awaits_it_nightly() {
+fn a_task_of_python_has_the_line_that_awaits_it() {
     Program { call: "await client.ask_in_task", run: "python3 tasks.py", ..PYTHON }.assert_lines();
 }
 
@@ -215,7 +215,7 @@ fn node_has_its_lines_beside_own_options() {
 
 #[test]
 #[ignore = "needs Node"]
-fn a_timer_of_node_is_not_a_librarys_if_its_code_has_no_file_nightly() {
+fn a_timer_of_node_is_not_a_librarys_if_its_code_has_no_file() {
     for (build, run, is_librarys) in [
         ("true", r#"node -e "$(cat timers.js)""#, false),
         ("mv timers.js node_modules", r#"node -e 'require("timers.js")'"#, true),
@@ -258,7 +258,7 @@ fn go_has_the_line_that_waits_for_a_librarys_goroutine() {
 
 #[test]
 #[ignore = "needs Java"]
-fn a_jvm_has_the_line_that_a_reply_wakes_nightly() {
+fn a_jvm_has_the_line_that_a_reply_wakes() {
     let client = r#"public class Client {
         public static String send(String line) {
             try (var server = new java.net.Socket(System.getenv("REDIS_HOST"), Integer.parseInt(System.getenv("REDIS_PORT")))) {

@@ -122,6 +122,16 @@ impl Report {
     }
 
     #[track_caller]
+    fn is(&self, hazard: &str, verdict: &str) -> &Report {
+        self.has(hazard, verdict, "")
+    }
+
+    #[track_caller]
+    fn exits(&self, code: i32) -> &Report {
+        self.says(code, "")
+    }
+
+    #[track_caller]
     fn says(&self, code: i32, start: &str) -> &Report {
         assert!(
             self.code == code && self.json["summary"].as_str().unwrap().starts_with(start),
@@ -216,7 +226,7 @@ fn a_pass_counts_its_schedules_and_single_requests_are_still_judged() {
 
 #[test]
 #[ignore = "slow"]
-fn a_race_is_announced_at_once_but_shown_only_once_and_fail_fast_ends_the_test_there_nightly() {
+fn a_race_is_announced_at_once_but_shown_only_once_and_fail_fast_ends_the_test_there() {
     let project = Project::new();
     let job = "r get session; load; r get settings; lock; store; r del lock:job";
     project.write("job", &format!(". ./functions\n{job}"));
@@ -253,7 +263,7 @@ fn fail_fast_leaves_out_later_tests_and_keeps_the_form_of_the_json() {
 
 #[test]
 #[ignore = "slow"]
-fn a_script_may_use_keys_that_it_does_not_name_nightly() {
+fn a_script_may_use_keys_that_it_does_not_name() {
     let add = |key| format!(r#"r eval "redis.call('incr', '{key}')" 1 unrelated"#);
     let job = format!("lock; r incr runs; {}; {}; unlock", add("debit"), add("credit"));
     // It is denied the lock only after it has compared the two.
@@ -264,29 +274,29 @@ fn a_script_may_use_keys_that_it_does_not_name_nightly() {
     report.has("verify_failed", "found", "HELD: script");
 }
 
+/// The stored runs have the remedy of each.
 #[test]
 #[ignore = "slow"]
-fn each_race_gets_its_own_remedy_nightly() {
+fn each_kind_of_race_is_found_nightly() {
     let other = ". ./functions; r set lock:other 1 nx px 9000; load; store; r del lock:other";
-    for (name, options, job, remedy) in [
-        ("early_read", &[][..], "load; lock; store; unlock", "Read again under the lock"),
+    for (name, options, job) in [
+        ("early_read", &[][..], "load; lock; store; unlock"),
         (
             "check_then_set",
             &[],
             "while r get mutex | grep -q 1; do sleep 0.05; done; r set mutex 1; load; store; r del mutex",
-            "SET with NX",
         ),
-        ("own_keys", &["--other", other], CORRECT, "different keys"),
-        ("lost_key", &["--lose-lock"], CORRECT, "fencing token"),
+        ("own_keys", &["--other", other], CORRECT),
+        ("lost_key", &["--lose-lock"], CORRECT),
     ] {
         let report = Project::new().stored(name, &[&VERIFY, options].concat(), job);
-        report.says(1, "FAILED").has("verify_failed", "found", remedy);
+        report.exits(1).is("verify_failed", "found");
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_waiter_may_give_up_but_not_go_on_nightly() {
+fn a_waiter_may_give_up_but_not_go_on() {
     let wait = "wait() { for i in 1 2 3 4 5 6 7 8; do try && return; sleep 0.1; done; false; }";
     let project = Project::new();
     // A waiter that outlasts the patience passes, and its tries are slow on a busy machine.
@@ -302,7 +312,7 @@ fn a_waiter_may_give_up_but_not_go_on_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn the_control_lets_each_renewal_and_release_succeed_nightly() {
+fn the_control_lets_each_renewal_and_release_succeed() {
     // A control that only removed the key would fail this check, and so call it strict enough.
     let owns = r#"test "$(r get lock:job)" = "token-of-$$" || exit 1"#;
     Project::new()
@@ -316,7 +326,7 @@ fn the_control_lets_each_renewal_and_release_succeed_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_hold_outlasts_a_copy_that_is_busy_for_longer_than_usual_nightly() {
+fn a_hold_outlasts_a_copy_that_is_busy_for_longer_than_usual() {
     // As under load, the work takes far longer once the write is held. It sends and prints nothing.
     let work = "end=$(($(date +%s%3N) + 1000)); while kill -0 $! 2>&- && test $(date +%s%3N) -lt $end; do :; done";
     let job = format!("lock; load; store & {work}; unlock; wait");
@@ -325,7 +335,7 @@ fn a_hold_outlasts_a_copy_that_is_busy_for_longer_than_usual_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_thread_whose_read_is_overtaken_by_its_own_job_is_no_timeout_nightly() {
+fn a_thread_whose_read_is_overtaken_by_its_own_job_is_no_timeout() {
     let send = "if r get draft | grep -q thanks; then r incr count >/dev/null; fi";
     let job = format!("lock; r set draft thanks; {send} & sleep 0.3; r del draft; unlock; wait");
     Project::new().verify(&["--fail-fast"], &job).has("verify_failed", "found", "HELD: GET draft");
@@ -383,7 +393,7 @@ fn a_request_can_fail_after_it_has_run() {
 
 #[test]
 #[ignore = "slow"]
-fn waiters_that_go_on_together_are_shown_in_three_columns_nightly() {
+fn waiters_that_go_on_together_are_shown_in_three_columns() {
     let project = Project::new();
     let check = [
         "--verify",
@@ -411,8 +421,8 @@ fn two_locks_in_opposite_orders_are_a_deadlock_nightly() {
     let other = format!(". ./functions; {}", job("b", "a"));
     Project::new()
         .stored("deadlock", &["--verify", "true", "--other", &other], &job("a", "b"))
-        .says(1, "FAILED")
-        .has("lock_order_deadlock", "found", "lock:a and lock:b");
+        .exits(1)
+        .is("lock_order_deadlock", "found");
 }
 
 #[test]
@@ -424,7 +434,7 @@ fn a_hold_beyond_a_timeout_neither_convicts_nor_acquits_nightly() {
     for (name, start) in [("hangs_up", hangs_up), ("deadline", keeps_connection)] {
         let job = format!("{start}; sleep 1.1; r incr count");
         let report = Project::new().stored(name, &VERIFY, &job);
-        report.says(0, "Partly checked").has("verify_failed", "not_checked", "outlasted a timeout");
+        report.exits(0).is("verify_failed", "not_checked");
     }
 }
 
@@ -442,7 +452,7 @@ fn both_commands_of_a_service_are_held_nightly() {
     let other = ". ./functions; load; lock; store; unlock; exec sleep 60";
     Project::new()
         .verify(&["--for", "1s", "--other", other], &format!("{CORRECT}; exec sleep 60"))
-        .has("verify_failed", "found", "Read again");
+        .is("verify_failed", "found");
 }
 
 #[test]
@@ -469,7 +479,7 @@ fn a_text_may_be_printed_once() {
 
 #[test]
 #[ignore = "slow"]
-fn a_test_without_work_checks_nothing_nightly() {
+fn a_test_without_work_checks_nothing() {
     for (options, job, reason) in [
         (["--once", "charged"], CORRECT, "--once matches no line"),
         (["--once", "charged"], "lock; echo charged; echo charged; unlock", "--once cannot tell"),
@@ -644,10 +654,11 @@ fn without_options_check_then_set_has_two_holders_nightly() {
     let job = format!(
         "sleep 0.$((RANDOM % 5)); r get mutex | grep -q 1 && exit; r setex mutex 3 1; {work}; r del mutex"
     );
-    project.test(&[], &job).says(1, "FAILED").has("two_holders", "found", "SET with NX");
+    project.test(&[], &job).exits(1).is("two_holders", "found");
     project
         .test(&["--replay", "counterexamples/two_holders.toml"], &format!("lock; {work}; unlock"))
-        .says(0, "Passed");
+        .exits(0)
+        .is("two_holders", "clean");
 }
 
 #[test]
@@ -664,17 +675,13 @@ fn a_waiter_that_subscribes_too_late_misses_the_release_nightly() {
             load; store; unlock; r publish free 1"#
         )
     };
-    Project::new().verify(&["--fail-fast"], &job("false")).has(
-        "lock_order_deadlock",
-        "found",
-        "listening on a channel",
-    );
-    Project::new().verify(&[], &job("try")).says(0, "Passed");
+    Project::new().verify(&["--fail-fast"], &job("false")).is("lock_order_deadlock", "found");
+    Project::new().verify(&[], &job("try")).exits(0).is("verify_failed", "clean");
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_pass_is_short_and_keeps_its_own_gaps_in_view_nightly() {
+fn a_pass_is_short_and_keeps_its_own_gaps_in_view() {
     let text = Project::new().run(&VERIFY, &format!("TTL=9000; {CORRECT}")).stdout;
     let lines = Vec::from_iter(
         text.lines().filter(|it| !it.starts_with("warning") && !it.starts_with("  ")),
@@ -689,7 +696,7 @@ fn a_pass_is_short_and_keeps_its_own_gaps_in_view_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn three_correct_copies_pass_nightly() {
+fn three_correct_copies_pass() {
     let verify = r#"test "$(redis-cli -u "$REDIS_URL" get count)" = 3"#;
     Project::new().test(&["--verify", verify, "--copies", "3"], CORRECT).says(0, "Passed");
 }

@@ -20,7 +20,7 @@ fn a_job_that_hangs_after_an_error_is_shown_with_what_it_still_sends() {
 
 #[test]
 #[ignore = "slow"]
-fn a_renewer_that_outlives_an_error_of_the_work_is_found_nightly() {
+fn a_renewer_that_outlives_an_error_of_the_work_is_found() {
     let job = r#"redis() { redis-cli -h "$REDIS_HOST" -p "$REDIS_PORT" "$@" 2>/dev/null; }
         renew="return redis.call('get',KEYS[1]) == ARGV[1] and redis.call('pexpire',KEYS[1],5000) or 0"
         ask SET lock:a $token NX PX 5000 || exit 0
@@ -68,7 +68,7 @@ fn an_error_reply_names_the_cause_of_a_failed_run_unless_a_retry_has_worked() {
 
 #[test]
 #[ignore = "slow"]
-fn work_that_outlasts_an_unreleased_key_is_not_blamed_on_clocks_nightly() {
+fn work_that_outlasts_an_unreleased_key_is_not_blamed_on_clocks() {
     let job = "until take site; do sleep 0.1; done; work; work; work; work";
     let tested =
         Tested::script(&["--fail-fast", "--allow", "works_after_pause,works_after_expiry"], job);

@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use leasehold_tests::command::{Ended, command};
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::test_hazards::homemade;
@@ -53,25 +54,28 @@ impl Suite {
         Suite(folder)
     }
 
-    fn replay(&self, runner: &str, mistake: &str) -> Ended {
-        let arguments = ["test", "--replay", "race.toml", "--", "sh", "-c", runner];
+    /// Returns the exit code, and the JSON of the plan's hazard.
+    fn replay(&self, runner: &str, mistake: &str) -> (i32, Value) {
+        let arguments = ["test", "--json", "--replay", "race.toml", "--", "sh", "-c", runner];
         let job = format!("{} ttl=4000 steps=23 {mistake}", homemade());
-        command(self.0.path(), &arguments).env("JOB", job).output().unwrap().into()
+        let ended =
+            Ended::from(command(self.0.path(), &arguments).env("JOB", job).output().unwrap());
+        let mut json: Value = ended.stdout.parse().unwrap_or_else(|_| panic!("{ended:?}"));
+        (ended.code, json["hazards"][0].take())
     }
 
     fn assert_is_live(&self, runner: &str) {
-        let buggy = self.replay(runner, "unjoined");
-        assert!(buggy.code == 1 && buggy.stdout.contains("and then it printed"), "{buggy:?}");
-        assert!(buggy.stdout.contains("work: lines like"), "{buggy:?}");
-        let harmless = self.replay(runner, "unjoined quiet_renewer");
-        assert_eq!(harmless.code, 0, "{harmless:?}");
+        let (code, buggy) = self.replay(runner, "unjoined");
+        assert!(code == 1 && buggy["verdict"] == "found", "{buggy:#}");
+        let (code, harmless) = self.replay(runner, "unjoined quiet_renewer");
+        assert!(code == 0 && harmless["verdict"] == "clean", "{harmless:#}");
     }
 
-    fn assert_is_hidden(&self, runner: &str, flag: &str) -> Ended {
-        let ended = self.replay(runner, "unjoined");
-        assert!(ended.code == 1 && ended.stdout.starts_with("Nothing checked"), "{ended:?}");
-        assert!(ended.stdout.contains(flag), "{ended:?}");
-        ended
+    /// `flag` is the option of the runner that the result must advise.
+    fn assert_is_hidden(&self, runner: &str, flag: &str) {
+        let (code, hazard) = self.replay(runner, "unjoined");
+        assert!(code == 1 && hazard["verdict"] == "not_checked", "{hazard:#}");
+        assert!(hazard["hint"].to_string().contains(flag), "{hazard:#}");
     }
 }
 
@@ -89,7 +93,7 @@ fn pytest_passes_logging_on_nightly() {
     let suite = Suite::new(&[("test_job.py", PYTHON)], set_up);
     suite.assert_is_live(".env/bin/pytest -q -n auto");
     suite.assert_is_hidden("PYTEST_ADDOPTS= .env/bin/pytest -s", "--log-cli-level");
-    assert!(suite.assert_is_hidden(".env/bin/pytest -n 1", "-n 0").stderr.contains("add -n 0"));
+    suite.assert_is_hidden(".env/bin/pytest -n 1", "-n 0");
 }
 
 #[test]

@@ -42,7 +42,7 @@ fn a_correct_worker_passes_whatever_its_framework_stores() {
 
 #[test]
 #[ignore = "slow"]
-fn a_leader_is_watched_for_a_whole_ttl_and_findings_are_shown_at_once_nightly() {
+fn a_leader_is_watched_for_a_whole_ttl_and_findings_are_shown_at_once() {
     let script = format!("exec {} deaf ttl=6000 steps=9999", crate::test_hazards::homemade());
     let ended = test_script(&["--for", "1s"], None, &script);
     for text in ["FAILED: 4 hazards found", "[never_recovers]", "no release was seen", "--for 1s"] {
@@ -75,7 +75,7 @@ fn the_release_of_a_leader_is_tested_at_its_shutdown() {
 
 #[test]
 #[ignore = "slow"]
-fn what_every_instance_of_a_silent_leader_prints_and_writes_is_no_work_nightly() {
+fn what_every_instance_of_a_silent_leader_prints_and_writes_is_no_work() {
     let script = "while true; do
         if [ $leads ]; then ask pexpire leader 9000; else ask set leader $$ nx px 9000 && leads=yes; fi
         echo polling; ask set heartbeat:$$ up; sleep 0.2; done";
@@ -88,7 +88,7 @@ fn what_every_instance_of_a_silent_leader_prints_and_writes_is_no_work_nightly()
 
 #[test]
 #[ignore = "slow"]
-fn the_slow_second_job_of_a_leader_is_work_too_nightly() {
+fn the_slow_second_job_of_a_leader_is_work_too() {
     let script = "until ask set leader $$ nx px 2000; do sleep 0.1; done
         while sleep 0.7; do echo billing; done &
         while ask set leader $$ xx px 2000; do for row in 1 2 3 4 5; do echo row $row; sleep 0.1; done; done; wait";
@@ -104,9 +104,8 @@ fn without_a_known_key_only_the_same_job_overlaps_nightly() {
     Tested::new(&["--for", "2s"], &format!("{service} framework"))
         .assert("found", "works_after_pause");
     let queue = Tested::new(&["--for", "2s"], &format!("{service} queued"));
-    let reason = queue.hazard("works_after_pause")["reason"].as_str().unwrap();
-    assert!(queue.code == 0 && reason.ends_with("those may be different jobs"), "{reason}");
-    assert!(queue.json["summary"].as_str().unwrap().starts_with("Partly checked"));
+    let verdict = &queue.hazard("works_after_pause")["verdict"];
+    assert_eq!((queue.code, verdict), (0, &json!("not_checked")));
 }
 
 #[test]
@@ -123,7 +122,7 @@ fn a_job_that_outlasts_an_unknown_lease_has_two_holders() {
 
 #[test]
 #[ignore = "slow"]
-fn data_is_not_accused_and_the_refusal_says_what_was_seen_nightly() {
+fn data_is_not_accused_and_the_refusal_says_what_was_seen() {
     let steps = "for row in $(seq 15); do echo row $row; sleep 0.1; done";
     let cache = format!("ask set report 1 nx px 2000; {steps}; ask del report");
     // The first instance takes every job.
@@ -195,7 +194,7 @@ fn without_work_the_first_line_says_what_was_not_checked_and_the_next_what_to_ad
 
 #[test]
 #[ignore = "slow"]
-fn jobs_that_re_enter_a_leaked_lock_do_not_hide_it_nightly() {
+fn jobs_that_re_enter_a_leaked_lock_do_not_hide_it() {
     let plan = ("renewer_never_stops", "overdue acquire#1");
     let functions = r#"
         enter() { timeout 1 redis-cli -u $REDIS_URL eval "

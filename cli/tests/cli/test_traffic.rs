@@ -149,7 +149,7 @@ fn monitor_is_spared_a_large_value_and_is_back_before_the_next_lock() {
 
 #[test]
 #[ignore = "slow"]
-fn without_a_known_lock_a_partition_also_silences_a_command_that_blocks_nightly() {
+fn without_a_known_lock_a_partition_also_silences_a_command_that_blocks() {
     let folder = tempfile::tempdir().unwrap();
     let plan = "version = 2\nhazard = 'two_holders'\nnodes = 1\nlock = ''\ncopies = 2\nfaults = ['partition work#3']";
     fs::write(folder.path().join("plan.toml"), plan).unwrap();

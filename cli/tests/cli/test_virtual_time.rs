@@ -115,7 +115,8 @@ fn a_run_that_stays_at_real_speed_ends_at_the_limit_in_real_time_nightly() {
     let folder = tempfile::tempdir().unwrap();
     let file = fs::File::create(folder.path().join("busy")).unwrap();
     rustix::fs::flock(&file, rustix::fs::FlockOperation::LockExclusive).unwrap();
+    let began = leasehold_tests::now();
     let (code, said) =
         test(&folder, &[], r#"ask SET lock:job "$token" NX PX 60000; flock busy true"#);
-    assert!(code == 2 && said.contains("has taken more than 5m of real time"), "{said}");
+    assert!(code == 2 && began.elapsed() >= Duration::from_secs(300), "{said}");
 }

@@ -73,7 +73,7 @@ fn assert_says(ended: &Ended, code: i32, texts: &[&str]) {
 
 #[test]
 #[ignore = "slow"]
-fn a_worker_starts_once_and_its_output_is_checked_nightly() {
+fn a_worker_starts_once_and_its_output_is_checked() {
     let project = Project::new(FAULTY);
     let verify = ["--verify", "grep -q charged $LEASEHOLD_LOGS/worker.log"];
     let ended = project
@@ -96,7 +96,7 @@ fn a_correct_worker_of_the_project_file_is_not_accused() {
 
 #[test]
 #[ignore = "slow"]
-fn each_job_goes_to_a_worker_of_its_own_although_the_other_is_blocked_for_one_nightly() {
+fn each_job_goes_to_a_worker_of_its_own_although_the_other_is_blocked_for_one() {
     let project = Project::new(CORRECT);
     project.script("worker", "export OWN=:${TMPDIR: -1}; work & work & work");
     let ended = project.test(&[&WORKER, &ONCE, &["--fail-fast"]], "queue; await");
@@ -109,7 +109,7 @@ fn each_job_goes_to_a_worker_of_its_own_although_the_other_is_blocked_for_one_ni
 
 #[test]
 #[ignore = "slow"]
-fn each_copy_has_its_own_server_and_the_log_has_the_output_of_both_nightly() {
+fn each_copy_has_its_own_server_and_the_log_has_the_output_of_both() {
     let project = Project::new(&format!("echo served by $LEASEHOLD_PORT >&2; {CORRECT}"));
     let verify = "test $(grep 'served by' $LEASEHOLD_LOGS/server.log | sort -u | wc -l) = 1";
     let ended = project.test(&[&SERVE, &["--verify", verify]], "get 'bash job'");
@@ -118,7 +118,7 @@ fn each_copy_has_its_own_server_and_the_log_has_the_output_of_both_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_second_instance_that_cannot_start_leaves_a_partial_result_nightly() {
+fn a_second_instance_that_cannot_start_leaves_a_partial_result() {
     let project = Project::new(CORRECT);
     let serve = [
         "--serve",
@@ -137,7 +137,7 @@ fn a_second_instance_that_cannot_start_leaves_a_partial_result_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_crash_kills_the_server_or_worker_and_starts_it_again_nightly() {
+fn a_crash_kills_the_server_or_worker_and_starts_it_again() {
     let verify = ["--verify", "test $(redis-cli -u $REDIS_URL get charges) = 1"];
     let options = ["--crash", "--instances", "1", "--fail-fast"];
     for (daemon, client) in [(SERVE, "get 'bash job'"), (WORKER, "queue; await")] {
@@ -150,7 +150,7 @@ fn a_crash_kills_the_server_or_worker_and_starts_it_again_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_key_of_a_server_gives_an_error_only_if_it_is_named_or_has_kept_a_copy_out_nightly() {
+fn a_key_of_a_server_gives_an_error_only_if_it_is_named_or_has_kept_a_copy_out() {
     let project = Project::new("lock; load; pay; r del lock:job");
     let test = |options: &[&str]| project.test(&[&SERVE, options], "get 'bash job'");
     assert_says(&test(&[]), 0, &["[deleted_by_anothers_release]", "name it with --key"]);
@@ -195,7 +195,7 @@ fn a_command_that_does_not_wait_for_its_job_is_not_judged() {
 
 #[test]
 #[ignore = "slow"]
-fn a_job_that_its_copy_has_given_up_on_does_not_reach_the_next_run_nightly() {
+fn a_job_that_its_copy_has_given_up_on_does_not_reach_the_next_run() {
     let slow = "if rm slow 2>&-; then echo began >>job.log; sleep 3; echo ended >>job.log; fi";
     let project = Project::new(&format!("{slow}; {CORRECT}"));
     // The second copy gives up, once in the whole test.
@@ -222,7 +222,7 @@ fn a_broken_worker_is_an_error() {
 
 #[test]
 #[ignore = "slow"]
-fn setup_may_fail_only_before_the_start_nightly() {
+fn setup_may_fail_only_before_the_start() {
     let project = Project::new(FAULTY);
     project.script("setup", "get 'r del paid'");
     let ended = project.test(&[&SERVE, &ONCE, &["--setup", "bash setup"]], "get 'bash job'");
@@ -258,9 +258,11 @@ fn only_an_allowed_stranger_on_the_port_gets_a_connection() {
 #[test]
 #[ignore = "slow"]
 fn a_server_that_is_still_starting_gets_more_than_a_minute_nightly() {
-    let serve = "for step in $(seq 62); do echo migration $step; sleep 1; done; exit 7";
-    let ended = Project::new("").test(&[&["--serve", serve]], "");
-    assert_says(&ended, 2, &["--serve ended with exit code 7"]);
+    let serve =
+        "for step in $(seq 62); do echo migration $step; sleep 1; done; echo >migrated; exit 7";
+    let project = Project::new("");
+    let ended = project.test(&[&["--serve", serve]], "");
+    assert_eq!((ended.code, project.read("migrated").as_str()), (2, "\n"), "{ended:?}");
 }
 
 #[test]

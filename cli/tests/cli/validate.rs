@@ -163,7 +163,7 @@ fn real_servers_refute_only_mutants_of_scripts() {
 
 #[test]
 #[ignore = "needs other programs"]
-fn real_servers_confirm_random_seeds_nightly() {
+fn real_servers_confirm_random_seeds() {
     let mut seeds = BTreeMap::new();
     for profile in Profile::all() {
         for lifecycle in [Lifecycle::Joined, Lifecycle::Detached] {
@@ -210,7 +210,7 @@ fn printed(output: &Output) -> String {
 
 #[test]
 #[ignore = "needs other programs"]
-fn the_committed_report_is_up_to_date_nightly() {
+fn the_committed_report_is_up_to_date() {
     let folder = tempfile::tempdir().unwrap();
     let output = validate(&["--write", folder.path().to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(0), "{output:?}");

@@ -54,7 +54,7 @@ fn descriptions() -> impl Strategy<Value = String> {
 
 #[test]
 #[ignore = "slow"]
-fn replay_and_sim_give_each_seed_the_same_failures_and_severities_nightly() {
+fn replay_and_sim_give_each_seed_the_same_failures_and_severities() {
     let rng_seed = RngSeed::Fixed(158);
     let config = Config { cases: 150, rng_seed, failure_persistence: None, ..Config::default() };
     let severities = RefCell::new(BTreeSet::new());
@@ -123,7 +123,7 @@ fn a_description_says_what_the_failure_of_a_trace_means() {
 
 #[test]
 #[ignore = "slow"]
-fn our_own_library_gets_rough_seeds_too_nightly() {
+fn our_own_library_gets_rough_seeds_too() {
     let folder = Folder::with("lock.toml", safe(Library::Leasehold).replace("at_expiry", "never"));
     for seeds in ["0..1000", "1000..2000"] {
         folder.expect(&format!("sim lock.toml --seeds {seeds}"), 1, "[works_after_expiry]");
@@ -160,7 +160,7 @@ mod on_real_redis {
 
     #[test]
     #[ignore = "slow"]
-    fn every_command_of_a_home_made_lock_is_repeated_nightly() {
+    fn every_command_of_a_home_made_lock_is_repeated() {
         let server = leasehold_tests::Server::start();
         for (options, failure) in [
             ("token = 'unique', release = 'get_then_del', renewal = 'compare'", "two_holders"),

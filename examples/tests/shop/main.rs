@@ -94,7 +94,7 @@ fn a_check_before_the_lock_sells_a_seat_twice() {
 
 #[test]
 #[ignore = "slow"]
-fn a_retry_after_a_timeout_credits_a_deposit_twice_nightly() {
+fn a_retry_after_a_timeout_credits_a_deposit_twice() {
     let config = Config { blind_retry: true, ..Config::default() };
     assert_found(
         || Seeds::new(0..1_000),
@@ -114,14 +114,8 @@ fn a_crash_after_the_debit_loses_the_credit() {
 
 #[test]
 #[ignore = "slow"]
-fn the_fixed_shop_keeps_its_books_nightly() {
-    run_shops(Seeds::new(0..200), Config::default());
-}
-
-#[test]
-#[ignore = "takes minutes"]
-fn the_fixed_shop_keeps_its_books_in_many_seeds_nightly() {
-    run_shops(Seeds::new(0..10_000), Config::default());
+fn the_fixed_shop_keeps_its_books() {
+    run_shops(Seeds::new(leasehold_test_size::seeds(200, 10_000)), Config::default());
 }
 
 #[tokio::test]

@@ -36,7 +36,7 @@ fn errors(text: &str) -> String {
 
 #[test]
 #[ignore = "slow"]
-fn the_search_tells_lifecycles_that_work_from_those_that_do_not_nightly() {
+fn the_search_tells_lifecycles_that_work_from_those_that_do_not() {
     let guarded = "take_mutex check_flag extend drop_mutex";
     for (renewer, stop, expected) in [
         ("extend", "cancel release", "no stray message"),

@@ -8,7 +8,7 @@ const CONTROL: Control<'_> = Control { threads: 2, progress: &|_| true, cross_ch
 
 #[test]
 #[ignore = "slow"]
-fn every_step_of_fencing_is_necessary_nightly() {
+fn every_step_of_fencing_is_necessary() {
     for (losses, defect) in [
         (0, Defect::UsedAtOnce),
         (0, Defect::NotStored),

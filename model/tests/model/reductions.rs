@@ -7,9 +7,11 @@ use leasehold_model::description::Description;
 use leasehold_model::scopes::{Group, Overrides, ScopeName};
 use leasehold_model::{Control, Outcome, Reduction, TickWorld, WorldModel, dfs};
 use leasehold_protocol::{Extend, Mutant, Ticks, Transport};
+use leasehold_test_size::{seeds, sized};
 use leasehold_world::{Lifecycle, Property, Role, Scope, Settings, Step};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
+use proptest::test_runner::RngSeed;
 
 const CONTROL: Control<'_> = Control { threads: 1, progress: &|_| true, cross_check_up_to: 0 };
 
@@ -91,7 +93,7 @@ fn reductions_keep_the_verdicts_of_every_lifecycle_extend_and_transport() {
 
 #[test]
 #[ignore = "slow"]
-fn reductions_keep_the_verdicts_of_every_mutant_and_fault_nightly() {
+fn reductions_keep_the_verdicts_of_every_mutant_and_fault() {
     for mutant in Mutant::all() {
         for transport in [Transport::Fifo, Transport::Pooled] {
             let mut settings = small(Lifecycle::Joined, Extend::Touch, transport);
@@ -145,7 +147,7 @@ fn reductions_keep_the_verdicts_of_planned_failovers() {
 
 #[test]
 #[ignore = "slow"]
-fn reductions_keep_the_verdicts_of_two_clients_with_clock_slips_nightly() {
+fn reductions_keep_the_verdicts_of_two_clients_with_clock_slips() {
     let mut settings = small(Lifecycle::Joined, Extend::Touch, Transport::Fifo);
     let role = Role { starts: 1, renewals: 0, stops: true, ..Role::default() };
     settings.roles = vec![role, role];
@@ -170,7 +172,7 @@ fn clients_with_the_same_role_are_interchangeable() {
 
 /// The scope that shows exclusion is too large for the tests above.
 #[test]
-#[ignore = "takes 14 minutes on two cores"]
+#[ignore = "takes many minutes"]
 fn exclusion_holds_without_the_reduction_by_order_nightly() {
     let cases = ScopeName::Only(Group::Exclusion).cases(Overrides::default());
     let name = "exclusion/joined/touch/fifo";
@@ -218,7 +220,7 @@ fn reductions_keep_the_verdicts_of_a_hand_over() {
 /// The next lease may start while the renewal task of the previous one is still running.
 #[test]
 #[ignore = "slow"]
-fn reductions_keep_the_verdicts_of_overlapping_leases_nightly() {
+fn reductions_keep_the_verdicts_of_overlapping_leases() {
     for lifecycle in [Lifecycle::Detached, Lifecycle::DoubleCheck] {
         for transport in [Transport::Fifo, Transport::Pooled] {
             let mut settings = small(lifecycle, Extend::Touch, transport);
@@ -381,9 +383,9 @@ fn compare_on_two_nodes(description: &Description) {
 }
 
 #[test]
-#[ignore = "takes a minute"]
-fn reductions_keep_the_verdicts_of_further_tries_on_two_nodes_nightly() {
-    for library in ["go-redsync", "node-redlock", "rslock"] {
+#[ignore = "slow"]
+fn reductions_keep_the_verdicts_of_further_tries_on_two_nodes() {
+    for library in ["rslock", "node-redlock", "go-redsync"].into_iter().take(sized(1, 3)) {
         let text = format!(
             "library = '{library}'\nnodes = 2\nttl = '2s'\nrenew_every = 'never'\ntimeouts.command = '2s'"
         );
@@ -393,12 +395,23 @@ fn reductions_keep_the_verdicts_of_further_tries_on_two_nodes_nightly() {
     }
 }
 
+/// The cases are fixed, because a few descriptions take a minute.
+fn cases(small: u64, large: u64) -> ProptestConfig {
+    let seeds = seeds(small, large);
+    let rng_seed = RngSeed::Fixed(seeds.start);
+    ProptestConfig {
+        max_shrink_iters: 30,
+        rng_seed,
+        ..ProptestConfig::with_cases(seeds.count() as u32)
+    }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { max_shrink_iters: 30, ..ProptestConfig::with_cases(24) })]
+    #![proptest_config(cases(8, 168))]
 
     #[test]
     #[ignore = "slow"]
-    fn reductions_keep_the_verdicts_of_generated_descriptions_nightly(description in descriptions()) {
+    fn reductions_keep_the_verdicts_of_generated_descriptions(description in descriptions()) {
         let settings = one_client(&description);
         let holder = settings.roles[0];
         let on_one_node = |roles| Settings { nodes: 1, roles, ..settings.clone() };
@@ -410,10 +423,14 @@ proptest! {
             compare::<1, 2>(&with_one_try(Settings { rivals: false, ..on_one_node(roles) }));
         }
     }
+}
+
+proptest! {
+    #![proptest_config(cases(2, 42))]
 
     #[test]
-    #[ignore = "takes up to a minute for each description"]
-    fn reductions_keep_the_verdicts_under_faults_on_two_nodes_nightly(description in descriptions()) {
+    #[ignore = "slow"]
+    fn reductions_keep_the_verdicts_under_faults_on_two_nodes(description in descriptions()) {
         compare_on_two_nodes(&description);
     }
 }

@@ -67,7 +67,7 @@ fn restart_scopes() -> Vec<Settings> {
 
 #[test]
 #[ignore = "slow"]
-fn wherever_real_clients_hold_a_lock_twice_an_obligation_is_broken_nightly() {
+fn wherever_real_clients_hold_a_lock_twice_an_obligation_is_broken() {
     let (mut unsafe_scopes, mut missed_without_claims, mut proved) = (0, 0, 0);
     for settings in restart_scopes() {
         let has_two_holders =
@@ -250,7 +250,7 @@ fn project_search(settings: Settings) -> Projection {
 
 #[test]
 #[ignore = "slow"]
-fn every_step_of_two_real_clients_is_a_step_against_rivals_or_none_nightly() {
+fn every_step_of_two_real_clients_is_a_step_against_rivals_or_none() {
     let roles = vec![Role { stops: true, ..role(1) }; 2];
     let faults = Faults { script_losses: 1, resets: 1, ..Faults::default() };
     let settings = Settings { ttl: 2, roles, faults, ..Settings::default() };

@@ -352,7 +352,7 @@ fn search(renewals: u8, news: u8, defect: Option<Defect>) -> impl Checker<SlotMo
 
 #[test]
 #[ignore = "slow"]
-fn a_lock_has_one_holder_while_its_slot_moves_nightly() {
+fn a_lock_has_one_holder_while_its_slot_moves() {
     let states = [(2, 0), (1, 1)].map(|(renewals, news)| {
         let found = search(renewals, news, None);
         found.assert_properties();

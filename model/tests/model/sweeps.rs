@@ -47,7 +47,7 @@ fn exclusion_breaks_if_clocks_slip_by_more_than_the_margin() {
 
 #[test]
 #[ignore = "slow"]
-fn three_nodes_have_the_same_threshold_as_one_nightly() {
+fn three_nodes_have_the_same_threshold_as_one() {
     let searched = search_and_compare(&SweepKind::Drift.sweep(), |_, cell| {
         let faults = &cell.settings.faults;
         cell.settings.nodes == 3 && cell.settings.ttl == 2 && faults.node_slips < 2
@@ -57,7 +57,7 @@ fn three_nodes_have_the_same_threshold_as_one_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn exclusion_breaks_if_a_server_restarts_before_its_lost_leases_end_nightly() {
+fn exclusion_breaks_if_a_server_restarts_before_its_lost_leases_end() {
     let searched = search_and_compare(&SweepKind::Restart.sweep(), |_, _| true);
     let broken = |mutant: bool, guard: bool| {
         let breaks = |(cell, found): &&(SweepCell, Found)| {

@@ -138,7 +138,7 @@ fn a_release_that_does_not_wait_leaves_an_orphan_in_a_pool() {
 /// Mutants that endanger no lock: they clean up too little, or tell the user something wrong.
 #[test]
 #[ignore = "slow"]
-fn mutants_of_the_clean_up_and_of_the_reports_are_found_nightly() {
+fn mutants_of_the_clean_up_and_of_the_reports_are_found() {
     let properties = [Property::ReleasesSent, Property::RenewalsRetried, Property::TrueReports];
     let scopes: Vec<MutantScope> = mutant_scopes()
         .into_iter()

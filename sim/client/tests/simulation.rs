@@ -32,7 +32,7 @@ fn plan(fault: Option<FaultKind>) -> Plan {
 /// the one in the message.
 #[test]
 #[ignore = "slow"]
-fn runs_are_the_same_everywhere_nightly() {
+fn runs_are_the_same_everywhere() {
     let one = campaign(0..200, 1, &|_| true);
     let three = campaign(0..200, 3, &|_| true);
     assert_eq!(one, three);
@@ -41,7 +41,7 @@ fn runs_are_the_same_everywhere_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_timeline_does_not_change_the_run_nightly() {
+fn a_timeline_does_not_change_the_run() {
     for seed in 0..50 {
         let plan = Plan::from_seed(seed);
         let replayed = replay(&plan);
@@ -60,7 +60,7 @@ fn nothing_goes_wrong_without_faults() {
 /// Jumps of a server's clock are outside the library's assumptions: they expire keys.
 #[test]
 #[ignore = "slow"]
-fn a_jump_of_the_clock_gives_a_lock_two_holders_nightly() {
+fn a_jump_of_the_clock_gives_a_lock_two_holders() {
     let mut plan = plan(Some(FaultKind::Jump));
     plan.faults.extend(Plan::from_seed(5).faults.into_iter().filter(|fault| fault.node == 0));
     let shrunk = shrink(&plan, ViolationKind::Overlap, &mut |_| true);

@@ -44,7 +44,7 @@ fn check_explanation(explained: &Explanation, trace: &Trace) {
 
 #[test]
 #[ignore = "slow"]
-fn a_replay_finds_the_same_causes_as_the_run_nightly() {
+fn a_replay_finds_the_same_causes_as_the_run() {
     let (mut errors, mut losses) = ([0; Cause::ALL.len()], [0; Cause::ALL.len()]);
     for options in every_option() {
         // Only `joined` reports losses, and few of them have the cause `TakenByAnother`.

@@ -80,7 +80,7 @@ fn every_step_of_every_profile_is_permitted() {
 
 #[test]
 #[ignore = "slow"]
-fn every_trace_breaks_the_named_property_nightly() {
+fn every_trace_breaks_the_named_property() {
     let mut broken = 0;
     for profile in Profile::all() {
         for lifecycle in Lifecycle::ALL {

@@ -159,7 +159,7 @@ fn traces_without_a_removable_step_can_still_shrink() {
 
 #[test]
 #[ignore = "slow"]
-fn shrinking_keeps_the_root_cause_nightly() {
+fn shrinking_keeps_the_root_cause() {
     let mut causes = BTreeSet::new();
     for (lifecycle, transport) in [
         (Lifecycle::Detached, Transport::Fifo),

@@ -7,6 +7,7 @@
 
 use std::vec::Vec;
 
+use leasehold_test_size::sized;
 use proptest::prelude::*;
 
 use super::*;
@@ -25,7 +26,7 @@ fn is_repair(input: Input<u32>) -> bool {
 /// The number of cases: by default as many as run in a few seconds.
 fn cases() -> ProptestConfig {
     let wanted = ProptestConfig::default();
-    let cases = std::env::var_os("PROPTEST_CASES").map_or(512, |_| wanted.cases);
+    let cases = std::env::var_os("PROPTEST_CASES").map_or(sized(512, 4_096), |_| wanted.cases);
     let beside_source = proptest::test_runner::FileFailurePersistence::WithSource("regressions");
     ProptestConfig {
         cases,

@@ -84,8 +84,9 @@ fn every_mutant_of_the_state_machine_breaks_a_property() {
 
 #[test]
 #[ignore = "runs every property to its end for each mutant"]
-fn no_other_mutant_breaks_a_property_nightly() {
-    for mutant in Mutant::all().filter(|mutant| !changes_the_state_machine(*mutant)) {
+fn no_other_mutant_breaks_a_property() {
+    let others = Mutant::all().filter(|mutant| !changes_the_state_machine(*mutant));
+    for mutant in others.step_by(leasehold_test_size::sized(5, 1)) {
         assert_eq!(failing_property(Some(mutant)), None, "{}", mutant.name());
     }
 }

@@ -71,7 +71,7 @@ fn assert_was_unaware(holder: &mut Client, library: &Library) {
 /// Control: a renewal that reaches its quorum unlocks nothing.
 #[test]
 #[ignore = "needs other programs"]
-fn one_late_reply_of_three_keeps_the_lock_nightly() {
+fn one_late_reply_of_three_keeps_the_lock() {
     let Some(library) = Library::build("rslock") else { return };
     let nodes = Nodes::start(library.nodes);
     let mut holder = Client::warmed_up(&library, &nodes, LONG_TTL);
@@ -87,7 +87,7 @@ fn one_late_reply_of_three_keeps_the_lock_nightly() {
 /// Control: the step `valid` can fail.
 #[test]
 #[ignore = "needs other programs"]
-fn the_validity_ends_within_the_ttl_nightly() {
+fn the_validity_ends_within_the_ttl() {
     const TTL: Duration = Duration::from_secs(3);
     let Some(library) = Library::build("rslock") else { return };
     let nodes = Nodes::start(library.nodes);

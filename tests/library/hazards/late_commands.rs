@@ -58,7 +58,7 @@ fn assert_returns_after_release(client: &mut Client, nodes: &Nodes) {
 /// Control: rslock keeps its connection after a timeout, so the clean-up runs after the `SET`.
 #[test]
 #[ignore = "needs other programs"]
-fn a_timeout_alone_leaves_no_orphan_with_rslock_nightly() {
+fn a_timeout_alone_leaves_no_orphan_with_rslock() {
     let Some(library) = Library::build("rslock") else { return };
     let nodes = Nodes::start(library.nodes);
     let mut client = Client::warmed_up(&library, &nodes, LONG_TTL);

@@ -99,7 +99,7 @@ fn deposits(seeds: Seeds, on_loss: OnLoss) -> Coverage {
 
 #[test]
 #[ignore = "slow"]
-fn a_correct_test_passes_the_same_runs_nightly() {
+fn a_correct_test_passes_the_same_runs() {
     let coverage = deposits(Seeds::new(0..300), OnLoss::StartsAgain);
     let counts = [coverage.seeds(), coverage.leases(), coverage.lost_leases(), coverage.faults()];
     assert_eq!(counts, [300, 699, 99, 1_065], "{coverage}");
@@ -107,7 +107,7 @@ fn a_correct_test_passes_the_same_runs_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn work_that_ignores_a_lost_lease_fails_at_the_same_seed_nightly() {
+fn work_that_ignores_a_lost_lease_fails_at_the_same_seed() {
     let panic = catch_unwind(|| deposits(Seeds::new(0..1_000), OnLoss::GoesOn)).unwrap_err();
     let message = panic.downcast_ref::<String>().unwrap();
     assert!(message.ends_with("LEASEHOLD_TEST_SEED=81"), "{message}");

@@ -71,14 +71,14 @@ pub(super) fn assert_same_runs(coverage: &Coverage, expected: [u64; 4], virtual_
 
 #[test]
 #[ignore = "slow"]
-fn a_correct_test_with_data_passes_the_same_runs_nightly() {
+fn a_correct_test_with_data_passes_the_same_runs() {
     let coverage = transfers(Seeds::new(0..300), Transfer::Atomic);
     assert_same_runs(&coverage, [300, 600, 52, 1_325], "4439.149 s");
 }
 
 #[test]
 #[ignore = "slow"]
-fn tasks_from_tokio_spawn_pass_the_same_runs_nightly() {
+fn tasks_from_tokio_spawn_pass_the_same_runs() {
     let coverage = transfers(Seeds::new(0..300), Transfer::AtomicInTokioTask);
     assert_same_runs(&coverage, [300, 600, 51, 1_015], "4143.167 s");
 }

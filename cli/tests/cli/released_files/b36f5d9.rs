@@ -116,7 +116,7 @@ fn settings_with_the_new_fields_are_searched() {
 
 #[test]
 #[ignore = "slow"]
-fn all_expected_verdicts_are_met_nightly() {
+fn all_expected_verdicts_are_met() {
     let (code, result) = Files::of_all_releases().json("check --expected expected-verdicts.json");
     assert_eq!((code, &result["mismatches"]), (0, &json!([])));
 }
@@ -140,7 +140,7 @@ fn plans_are_replayed() {
 
 #[test]
 #[ignore = "slow"]
-fn descriptions_from_init_and_diagnose_fail_only_where_the_real_library_does_nightly() {
+fn descriptions_from_init_and_diagnose_fail_only_where_the_real_library_does() {
     let files = Files::of_all_releases();
     let stray = &["no stray message"][..];
     let tries = &["no stray message", "window exclusion", "validity is backed"][..];
@@ -167,7 +167,7 @@ fn descriptions_from_init_and_diagnose_fail_only_where_the_real_library_does_nig
 
 #[test]
 #[ignore = "slow"]
-fn descriptions_with_every_field_keep_their_verdicts_nightly() {
+fn descriptions_with_every_field_keep_their_verdicts() {
     let files = Files::of_all_releases();
     let (code, checked) = files.json("check every-field-leasehold.toml");
     assert_eq!((code, &checked["files"][0]["passed"]), (0, &json!(true)), "{checked}");

@@ -1,5 +1,6 @@
 //! Each mistake of the home-made lock shows on real servers when its plan is replayed, and the
-//! correct lock survives the same plan. The whole campaigns that find these plans run nightly.
+//! correct lock survives the same plan. That a campaign finds these plans is tested on the simulated jobs of
+//! `tools/adversary`.
 
 use super::Tested;
 
@@ -31,8 +32,10 @@ macro_rules! replays {
 replays! {
     no_ttl: "setnx", 1, ["kill acquire#1"];
     works_after_denial: "works_anyway", 1, ["steal acquire#1"];
+    retries_without_pause: "setnx spins", 1, ["steal acquire#1"];
     fails_open: "one_suffices", 3, ["down acquire#1 n0 n1"];
     needs_all_nodes: "needs_all", 3, ["down acquire#1 n0"];
+    waits_for_all_nodes: "no_timeout", 3, ["partition acquire#1 n0"];
     blocked_by_own_key: "no_cleanup", 1, ["reply_loss acquire#1"];
     deleted_by_late_cleanup: "reuses_token", 1, ["busy acquire#1", "late cleanup#1"];
     deleted_by_anothers_release: "plain_del", 1, ["steal release#1"];

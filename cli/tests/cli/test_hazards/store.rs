@@ -11,17 +11,10 @@ use tempfile::TempDir;
 
 /// The arguments of the home-made locks whose mistakes the adversary's simulation also makes. Their runs are not stored.
 const SIMULATED: &[&str] = &[
-    "breaks_lock no_renewal steps=18",
     "checks_batches tries_once no_renewal steps=15",
-    "one_suffices",
     "plain_del blind_expire silent",
     "random_key steps=8",
-    "recreates no_timeout counts_from_reply no_cleanup",
-    "releases_first no_renewal steps=15",
-    "reuses_token needs_all",
-    "setnx spins works_anyway no_cleanup",
     "trusts_errors steps=12",
-    "ttl=4000 steps=8 late_timer blind_expire",
 ];
 
 pub(crate) struct Store {
@@ -43,7 +36,7 @@ impl Store {
 
     /// `results` is the JSON of a test with these options, on `homemade_lock` with these arguments.
     pub(super) fn save(self, options: &[&str], arguments: &str, results: &Value) {
-        if SIMULATED.contains(&arguments) {
+        if SIMULATED.contains(&arguments) || options.contains(&"--replay") {
             return;
         }
         let files = (0..).map(|run| self.logs.path().join(format!("{run:03}/run.json")));

@@ -15,7 +15,7 @@ fn no_message_is_hidden_by_an_earlier_one() {
 
 #[test]
 #[ignore = "slow"]
-fn every_message_is_found_in_every_form_of_log_nightly() {
+fn every_message_is_found_in_every_form_of_log() {
     let forms = [
         "2026-03-01T10:00:00Z ERROR 1 --- [main] job: @\r\n",
         r#"{"level":"error","stack":"Traceback\n@\n\tat job"}"#,

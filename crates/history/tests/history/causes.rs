@@ -97,7 +97,7 @@ fn an_unknown_command_on_a_lock_is_reported_and_nothing_after_it_is_seen() {
 
 #[test]
 #[ignore = "slow"]
-fn a_lease_is_remembered_among_many_other_keys_nightly() {
+fn a_lease_is_remembered_among_many_other_keys() {
     let noise: String = (0..90_000).map(|n| format!("200 x SET seen:{n} 1 NX EX 9;")).collect();
     let report = report(&format!("{HEALTHY}; 100 a lock; {noise} 1300 a renew!"));
     assert_eq!((found(&report), report.forgotten), (vec![(ExpiredNobodyHolds, 1, 1)], 0));

@@ -236,12 +236,10 @@ impl Form {
     }
 }
 
-/// Set `FORMS_SEEDS` for a larger run.
 #[test]
 #[ignore = "slow"]
 fn every_form_keeps_the_report_of_the_clean_log() {
-    let usual = if cfg!(debug_assertions) { 40 } else { 300 };
-    let seeds = std::env::var("FORMS_SEEDS").map_or(usual, |seeds| seeds.parse().unwrap());
+    let seeds = leasehold_test_size::sized(40, 300);
     let (mut wrong, mut places) = (Vec::new(), 0);
     for seed in 0..seeds {
         // No connection goes to two servers.
@@ -522,7 +520,7 @@ fn wrapped(text: &str, width: usize, copy: fn(&str, usize) -> String) -> String 
 
 #[test]
 #[ignore = "slow"]
-fn wrapped_lines_keep_the_report_and_their_numbers_at_any_width_nightly() {
+fn wrapped_lines_keep_the_report_and_their_numbers_at_any_width() {
     let key = r#""lock of  \"a\\b\"\x00\n        # OK ... 1700000000.000000""#;
     let text = log(&format!("{TAKEN}; 4100 c GET {}", "x".repeat(300)))
         .replace("\"k\"", key)
@@ -588,7 +586,7 @@ fn other_text_is_not_joined_to_wrapped_lines() {
 
 #[test]
 #[ignore = "slow"]
-fn a_wrapped_record_is_read_whole_or_not_at_all_nightly() {
+fn a_wrapped_record_is_read_whole_or_not_at_all() {
     let start = r#"1700000000.000000 [0 a] "SET" "lock" "token""#;
     let row = |start: &str| format!("{start:x<44}\n");
     for (rest, is_whole) in [

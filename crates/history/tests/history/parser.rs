@@ -96,7 +96,7 @@ fn damaged_log() -> impl Strategy<Value = Vec<u8>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(if cfg!(debug_assertions) { 500 } else { 3_000 }))]
+    #![proptest_config(ProptestConfig::with_cases(leasehold_test_size::sized(500, 3_000)))]
 
     #[test]
     fn any_words_are_read_back(words in vec(vec(any::<u8>(), 0..9), 1..5), at in 0..1_i64 << 52) {

@@ -233,7 +233,7 @@ fn every_field_of_the_parser_is_generated() {
             accepted.extend(inner.is_empty().then_some(name));
         }
     }
-    let texts: Vec<String> = (0..super::QUICK_SAMPLE).map(generate).collect();
+    let texts: Vec<String> = (0..super::SAMPLE).map(generate).collect();
     let lines = texts.iter().flat_map(|text| text.lines());
     let mut generated: BTreeSet<_> =
         lines.map(|line| line.split_once(" = ").unwrap().0.to_owned()).collect();

@@ -1,10 +1,9 @@
 //! The arguments by which `check` leaves out a search, or its part after the stop, hold in the whole search.
 
-use std::ops::Range;
-
 use leasehold_model::description::{Description, Search};
 use leasehold_model::guarantees::{guaranteed, guaranteed_by_servers};
 use leasehold_model::{Control, Reduction, search_case};
+use leasehold_test_size::{seeds, sized};
 use leasehold_world::{Property, PropertySet, Scope};
 
 use super::{exact, generate};
@@ -30,13 +29,6 @@ fn compare(search: Search, most_states: usize) -> Option<PropertySet> {
     Some(whole)
 }
 
-/// Returns the number of complete searches on several nodes that violate a property of the holder.
-fn compare_generated(seeds: Range<u64>, most_states: usize) -> usize {
-    let all = seeds.flat_map(|seed| generate(seed).parse::<Description>().unwrap().searches());
-    let complete = all.filter(|it| it.settings.nodes > 1).filter_map(|it| compare(it, most_states));
-    complete.filter(|violated| !violated.is_empty()).count()
-}
-
 /// Every list that has some of `steps`, each at most once.
 fn lists(steps: &[&'static str]) -> Vec<Vec<&'static str>> {
     let mut all = vec![Vec::new()];
@@ -49,7 +41,7 @@ fn lists(steps: &[&'static str]) -> Vec<Vec<&'static str>> {
 
 #[test]
 #[ignore = "slow"]
-fn they_hold_for_every_order_of_steps_nightly() {
+fn they_hold_for_every_order_of_steps() {
     let parse = |fields: &str| format!("{LOCK}options.tries = 1\n{fields}").parse::<Description>();
     let valid = |field: &str, steps| {
         let lines = lists(steps).into_iter().map(|list| format!("lifecycle.{field} = {list:?}\n"));
@@ -84,7 +76,7 @@ fn they_hold_in_the_full_search_of_the_join_nightly() {
             guaranteed(&Scope::new(search.settings.clone()).unwrap())
                 .contains(Property::NoStrayMessage)
         );
-        // Two tries on three nodes take longer than a nightly stage may. That search is cut short, and repeated on two.
+        // Two tries on three nodes take most of an hour, or more. That search is cut short, and repeated on two.
         if search.name().ends_with("3 nodes, each renews once, 2 tries") {
             compare(search.clone(), 10_000_000);
             search.settings.nodes = 2;
@@ -95,12 +87,11 @@ fn they_hold_in_the_full_search_of_the_join_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn they_hold_on_several_nodes_in_a_sample() {
-    assert!(compare_generated(0..30, 10_000) > 2);
-}
-
-#[test]
-#[ignore = "takes minutes"]
-fn they_hold_on_several_nodes_in_200_descriptions_nightly() {
-    assert!(compare_generated(0..200, 300_000) > 30);
+fn they_hold_on_several_nodes_in_generated_descriptions() {
+    let (seeds, most_states) = (seeds(30, 200), sized(10_000, 300_000));
+    let wanted = sized(2, seeds.clone().count() * 15 / 100);
+    let all = seeds.flat_map(|seed| generate(seed).parse::<Description>().unwrap().searches());
+    let complete = all.filter(|it| it.settings.nodes > 1).filter_map(|it| compare(it, most_states));
+    let failing = complete.filter(|violated| !violated.is_empty()).count();
+    assert!(failing > wanted, "only {failing} complete searches violate a property of the holder");
 }

@@ -15,12 +15,13 @@ use leasehold_model::description::Description;
 use leasehold_model::guarantees::{guaranteed, guaranteed_by_servers};
 use leasehold_model::{Control, Outcome, Reduction, WorldModel, search_case};
 use leasehold_sim::DescribedLock;
+use leasehold_test_size::seeds;
 use leasehold_world::{Property, PropertySet, Scope, with_size};
 
 use generate::{generate, nearly_correct};
 
-/// The number of descriptions in `.ci/run`.
-const QUICK_SAMPLE: u64 = 117;
+/// The number of descriptions in the small size.
+const SAMPLE: u64 = 117;
 
 /// As many as `sim` runs by default.
 const SEEDS: Range<u64> = 0..1_000;
@@ -105,19 +106,17 @@ fn agreed_violations(texts: impl IntoIterator<Item = String>) -> Vec<BTreeSet<Pr
 
 #[test]
 #[ignore = "slow"]
-fn check_finds_what_sim_finds_in_a_sample() {
-    assert!(assert_agreement((0..QUICK_SAMPLE).map(generate)) > QUICK_SAMPLE as usize / 2);
-}
-
-#[test]
-#[ignore = "takes a quarter of an hour"]
-fn check_finds_what_sim_finds_in_1200_descriptions_nightly() {
-    assert!(assert_agreement((0..1_200).map(generate)) > 600);
+fn check_finds_what_sim_finds() {
+    let seeds = seeds(SAMPLE, 1_200);
+    assert!(assert_agreement(seeds.clone().map(generate)) > seeds.count() / 2);
 }
 
 /// Within its margin, `check` finds all that `sim` does. Just beyond it, `check` shows a key that ends too early.
-fn assert_margins(seeds: Range<u64>) {
-    let (within, beyond): (Vec<_>, Vec<_>) = seeds.map(|seed| nearly_correct(seed).into()).unzip();
+#[test]
+#[ignore = "slow"]
+fn margins_hold_in_nearly_correct_descriptions() {
+    let (within, beyond): (Vec<_>, Vec<_>) =
+        seeds(32, 1_000).map(|seed| nearly_correct(seed).into()).unzip();
     let has_majority =
         |violated: &&BTreeSet<Property>| !violated.contains(&Property::ValidityBacked);
     let safe = agreed_violations(within).iter().filter(has_majority).count();
@@ -126,18 +125,6 @@ fn assert_margins(seeds: Range<u64>) {
         let wanted = BTreeSet::from([Property::ValidityBacked]);
         assert_eq!(missed_by_check(&text.parse().unwrap(), wanted), [], "{text}");
     }
-}
-
-#[test]
-#[ignore = "slow"]
-fn margins_hold_in_a_sample_of_nearly_correct_descriptions() {
-    assert_margins(0..32);
-}
-
-#[test]
-#[ignore = "takes ten minutes"]
-fn margins_hold_in_1000_nearly_correct_descriptions_nightly() {
-    assert_margins(0..1_000);
 }
 
 #[test]
@@ -180,11 +167,13 @@ fn exact<const N: usize, const C: usize>(scope: &Scope, by: Reduction) -> Option
 }
 
 /// Compares the search that `check` runs with exact ones, with and without the reduction by order.
-/// Returns how many were small enough.
-fn assert_exact(seeds: Range<u64>) -> usize {
+#[test]
+#[ignore = "slow"]
+fn reductions_keep_the_verdicts_of_the_searches_of_check() {
+    let seeds = seeds(6, 300);
     let control = Control { threads: 1, progress: &|_| true, cross_check_up_to: usize::MAX };
     let mut compared = 0;
-    for text in seeds.map(generate) {
+    for text in seeds.clone().map(generate) {
         for scope in scopes(&text.parse().unwrap()) {
             let unreduced = with_size!(
                 scope,
@@ -198,17 +187,5 @@ fn assert_exact(seeds: Range<u64>) -> usize {
             compared += 1;
         }
     }
-    compared
-}
-
-#[test]
-#[ignore = "slow"]
-fn reductions_keep_the_verdicts_of_a_sample() {
-    assert!(assert_exact(0..6) > 6);
-}
-
-#[test]
-#[ignore = "takes five minutes"]
-fn reductions_keep_the_verdicts_of_300_descriptions_nightly() {
-    assert!(assert_exact(0..300) > 300);
+    assert!(compared > seeds.count(), "only {compared} searches were small enough");
 }

@@ -3,11 +3,11 @@
 //! A walk reaches deep states of searches that are far too large to repeat without their reductions.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 
 use leasehold_model::model::TickWorld;
 use leasehold_model::{Reduction, WorldModel};
 use leasehold_protocol::Ticks;
+use leasehold_test_size::seeds;
 use leasehold_world::{PropertySet, Scope, Step, with_size};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -106,9 +106,11 @@ impl<const N: usize, const C: usize> Walker<N, C> {
     }
 }
 
-fn assert_walks(seeds: Range<u64>) {
+#[test]
+#[ignore = "slow"]
+fn reductions_commute_with_steps() {
     let mut failures = Vec::new();
-    for seed in seeds {
+    for seed in seeds(super::SAMPLE, 1_000) {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
         let [careful, _] = nearly_correct(seed);
         for text in [generate(seed), careful] {
@@ -126,17 +128,6 @@ fn assert_walks(seeds: Range<u64>) {
     assert!(failures.is_empty(), "{} files:\n{}", failures.len(), failures.join("\n"));
 }
 
-#[test]
-#[ignore = "slow"]
-fn reductions_commute_with_steps_in_a_sample() {
-    assert_walks(0..super::QUICK_SAMPLE);
-}
-
-#[test]
-#[ignore = "slow"]
-fn reductions_commute_with_steps_in_2000_descriptions_nightly() {
-    assert_walks(0..1_000);
-}
 #[test]
 fn a_reduction_that_forgets_too_much_is_noticed() {
     let scopes = scopes(&"library = 'redis-py'\nttl = '8s'".parse().unwrap());

@@ -69,7 +69,7 @@ fn reading_and_writing_keeps_the_text() {
 
 #[test]
 #[ignore = "slow"]
-fn a_truncated_file_is_rejected_nightly() {
+fn a_truncated_file_is_rejected() {
     for (name, text) in files() {
         let whole = parsed(&text).unwrap();
         for at in (0..text.len()).filter(|&at| text.is_char_boundary(at)) {

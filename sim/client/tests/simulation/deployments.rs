@@ -80,7 +80,7 @@ fn a_failover_that_lost_nothing_excuses_nothing() {
 
 #[test]
 #[ignore = "slow"]
-fn a_predicted_overlap_is_shrunk_to_its_cause_nightly() {
+fn a_predicted_overlap_is_shrunk_to_its_cause() {
     let plan = plan(
         r#""topology":{"shards":1},"replicas":2,"clocks_ahead_ms":[3,5]"#,
         0,
@@ -96,7 +96,7 @@ fn a_predicted_overlap_is_shrunk_to_its_cause_nightly() {
 /// Stricter than a campaign, which excuses a loss during any fault of a connection.
 #[test]
 #[ignore = "slow"]
-fn no_lock_is_lost_while_slots_move_and_connections_fail_nightly() {
+fn no_lock_is_lost_while_slots_move_and_connections_fail() {
     let is_cluster = |plan: &Plan| {
         plan.deployment.as_ref().is_some_and(|it| matches!(it.topology, Topology::Shards(_)))
     };

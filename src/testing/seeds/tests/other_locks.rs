@@ -57,7 +57,7 @@ async fn patient(url: &str) -> redis::RedisResult<redis::aio::MultiplexedConnect
 
 #[test]
 #[ignore = "slow"]
-fn a_lock_on_any_server_loses_leases_but_only_as_the_settings_allow_nightly() {
+fn a_lock_on_any_server_loses_leases_but_only_as_the_settings_allow() {
     for urls in [|process: &Process| vec![process.redis_url()], Process::node_urls] {
         let coverage = contend(seeds(50), urls, true).unwrap();
         assert!(coverage.expired_keys() > 0 && coverage.gaps().is_empty(), "{coverage}");

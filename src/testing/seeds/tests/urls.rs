@@ -79,7 +79,7 @@ fn increments(seeds: Seeds, retries: bool) -> Result<Coverage, Failure> {
 
 #[test]
 #[ignore = "slow"]
-fn faults_hit_requests_on_the_url_and_the_report_shows_the_timeout_nightly() {
+fn faults_hit_requests_on_the_url_and_the_report_shows_the_timeout() {
     let report = increments(seeds(200), true).unwrap_err().to_string();
     for expected in ["counted twice", "NO REPLY after 0.50", "(a timeout?) to INCRBY count 1"] {
         assert!(report.contains(expected), "{report}");

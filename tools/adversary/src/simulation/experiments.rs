@@ -109,7 +109,7 @@ fn a_correct_job_gets_the_safe_values_but_its_join_and_timeouts_are_only_assumed
 
 #[test]
 #[ignore = "slow"]
-fn each_mistake_in_a_command_shows_in_its_field_nightly() {
+fn each_mistake_in_a_command_shows_in_its_field() {
     for (mistake, fields) in [
         (Mistake::PlainDel, "release=del"),
         (Mistake::GetThenDel, "release=get_then_del"),
@@ -124,7 +124,7 @@ fn each_mistake_in_a_command_shows_in_its_field_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn tries_and_their_clean_ups_are_observed_nightly() {
+fn tries_and_their_clean_ups_are_observed() {
     assert_fields(with(Mistake::ReusesToken), 1, "retries=acquire cleanup=each_try");
     assert_fields(with(Mistake::NoCleanup), 1, "retries=none cleanup=none");
     assert_fields(with(Mistake::CountsFromReply), 1, "late_reply=accepted");
@@ -132,7 +132,7 @@ fn tries_and_their_clean_ups_are_observed_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn work_without_a_lease_never_counts_as_ending_at_the_expiry_nightly() {
+fn work_without_a_lease_never_counts_as_ending_at_the_expiry() {
     for (mistake, fields) in [
         (Mistake::NeverChecks, "work_ends=never"),
         (Mistake::IgnoresRefusal, "work_ends=never"),
@@ -154,7 +154,7 @@ fn a_short_timeout_is_not_taken_for_a_deadline() {
 
 #[test]
 #[ignore = "slow"]
-fn unseen_or_fenced_work_gets_the_unsafe_value_nightly() {
+fn unseen_or_fenced_work_gets_the_unsafe_value() {
     assert_fields(Job { is_silent: true, ..correct() }, 1, "work_ends=never!");
     let fenced = learned(Job { is_fenced: true, ..correct() }, 1, Library::Custom).unwrap();
     assert!(fenced.text.contains("\nwork_ends = \"never\""), "{}", fenced.text);
@@ -162,7 +162,7 @@ fn unseen_or_fenced_work_gets_the_unsafe_value_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_stop_that_does_not_await_its_renewal_is_observed_nightly() {
+fn a_stop_that_does_not_await_its_renewal_is_observed() {
     assert_fields(
         with(Mistake::Unjoined),
         1,
@@ -196,7 +196,7 @@ fn no_join_is_assumed_if_its_hazard_is_in_doubt() {
 
 #[test]
 #[ignore = "slow"]
-fn a_release_before_the_work_is_told_shows_although_its_reply_is_fast_nightly() {
+fn a_release_before_the_work_is_told_shows_although_its_reply_is_fast() {
     let caller = Caller { releases_in_renewer: true, ..Caller::default() };
     let stops = Job { stops_at_error: true, ..correct() };
     for servers in [1, 3] {
@@ -222,7 +222,7 @@ fn short_timeouts_are_measured() {
 
 #[test]
 #[ignore = "slow"]
-fn a_redlock_shows_whose_replies_it_awaits_nightly() {
+fn a_redlock_shows_whose_replies_it_awaits() {
     assert_fields(
         correct(),
         4,

@@ -1,8 +1,9 @@
-//! Laws that the verdicts on races obey, on generated programs. CI tries a few programs for each, and nightly many.
+//! Laws that the verdicts on races obey, on generated programs.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use leasehold_history::Severity;
+use leasehold_test_size::seeds;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::test_runner::{RngSeed, TestCaseResult, TestRunner};
@@ -50,16 +51,17 @@ impl Seen {
 
 /// Checks a law that compares two tests. The second is run only if the result of the first `applies`, as some must.
 fn check<S: Strategy>(
-    cases: u32,
     inputs: S,
     tests: impl Fn(S::Value) -> [Program; 2],
     applies: fn(&Seen) -> bool,
     holds: fn(&Seen, &Seen) -> bool,
 ) {
     let compared = AtomicUsize::new(0);
+    let seeds = seeds(12, 500);
+    let cases = seeds.clone().count() as u32;
     let config = ProptestConfig {
         cases,
-        rng_seed: RngSeed::Fixed(1),
+        rng_seed: RngSeed::Fixed(1 + seeds.start),
         failure_persistence: None,
         max_shrink_iters: 50,
         ..ProptestConfig::default()
@@ -79,12 +81,8 @@ fn check<S: Strategy>(
     assert!(compared.into_inner() > 0);
 }
 
-fn never_loses_a_failure<S: Strategy>(
-    cases: u32,
-    inputs: S,
-    tests: impl Fn(S::Value) -> [Program; 2],
-) {
-    check(cases, inputs, tests, |seen| seen.is_found, Seen::keeps);
+fn never_loses_a_failure<S: Strategy>(inputs: S, tests: impl Fn(S::Value) -> [Program; 2]) {
+    check(inputs, tests, |seen| seen.is_found, Seen::keeps);
 }
 
 /// Threads that have nothing to do with the job, and requests that change nothing.
@@ -99,11 +97,13 @@ const NOISE: &[&str] = &[
     "beat",
 ];
 
-fn noise_earns_no_pass(cases: u32) {
+#[test]
+#[ignore = "slow"]
+fn noise_earns_no_pass() {
     let tests =
         |(it, noise, place): (Generated, _, _)| [it.program(), it.with(noise, place).program()];
     let is_no_pass = |seen: &Seen| seen.headline != Headline::Passed;
-    check(cases, (programs(), select(NOISE), any::<Index>()), tests, is_no_pass, |after, _| {
+    check((programs(), select(NOISE), any::<Index>()), tests, is_no_pass, |after, _| {
         after.headline != Headline::Passed
     });
 }
@@ -121,29 +121,31 @@ fn plans() -> impl Strategy<Value = PlanFile> {
     })
 }
 
-fn more_plans_lose_nothing(cases: u32) {
-    never_loses_a_failure(
-        cases,
-        (programs(), [plans(), plans()], 0..2_usize),
-        |(it, both, index)| {
-            [vec![both[index].clone()], both.to_vec()]
-                .map(|plans| it.program().with(|it| it.options.task = Task::Replay(plans)))
-        },
-    );
+#[test]
+#[ignore = "slow"]
+fn more_plans_lose_nothing() {
+    never_loses_a_failure((programs(), [plans(), plans()], 0..2_usize), |(it, both, index)| {
+        [vec![both[index].clone()], both.to_vec()]
+            .map(|plans| it.program().with(|it| it.options.task = Task::Replay(plans)))
+    });
 }
 
-fn more_faults_lose_nothing(cases: u32) {
+#[test]
+#[ignore = "slow"]
+fn more_faults_lose_nothing() {
     let faults = prop::sample::subsequence(Disturbance::ALL, 1..3);
-    never_loses_a_failure(cases, (programs(), faults, any::<Index>()), |(it, more, index)| {
+    never_loses_a_failure((programs(), faults, any::<Index>()), |(it, more, index)| {
         let mut fewer = more.clone();
         fewer.remove(index.index(more.len()));
         [fewer, more].map(|faults| it.program().with(|it| it.options.harness.disturbances = faults))
     });
 }
 
-fn more_instances_lose_nothing(cases: u32) {
+#[test]
+#[ignore = "slow"]
+fn more_instances_lose_nothing() {
     let faults = prop::sample::subsequence(Disturbance::ALL, 0..2);
-    never_loses_a_failure(cases, (programs(), any::<bool>(), faults), |(it, has_queue, faults)| {
+    never_loses_a_failure((programs(), any::<bool>(), faults), |(it, has_queue, faults)| {
         let kind = if has_queue { ProgramKind::Worker } else { ProgramKind::Server };
         [Layout::Single, Layout::Shared].map(|layout| {
             it.program()
@@ -153,32 +155,8 @@ fn more_instances_lose_nothing(cases: u32) {
     });
 }
 
-fn skipped_holds_lose_nothing(cases: u32) {
-    never_loses_a_failure(cases, programs(), |it| [it.program().unreduced(), it.program()]);
+#[test]
+#[ignore = "slow"]
+fn skipped_holds_lose_nothing() {
+    never_loses_a_failure(programs(), |it| [it.program().unreduced(), it.program()]);
 }
-
-macro_rules! laws {
-    ($($law:ident),*) => {$(
-        mod $law {
-            #[test]
-            #[ignore = "slow"]
-            fn in_a_sample() {
-                super::$law(12);
-            }
-
-            #[test]
-            #[ignore = "slow"]
-            fn in_many_programs_nightly() {
-                super::$law(500);
-            }
-        }
-    )*};
-}
-
-laws!(
-    noise_earns_no_pass,
-    more_plans_lose_nothing,
-    more_faults_lose_nothing,
-    more_instances_lose_nothing,
-    skipped_holds_lose_nothing
-);

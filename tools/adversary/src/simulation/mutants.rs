@@ -3,10 +3,11 @@
 //! 1. A mutant that random faults make fail does not pass, unless its overlap is too short to be seen.
 //! 2. Each finding has really happened in its run.
 //!
-//! `MUTANTS=TEXT` runs only the cases whose lines begin with this expression, and shows the runs of a single one.
+//! With `TEST_SIZE=large`, `MUTANTS=TEXT` runs only the cases whose lines begin with this expression, and shows the runs of a single one.
 
 use std::collections::BTreeMap;
 
+use leasehold_test_size::{share, sized};
 use regex::Regex;
 
 use super::Program;
@@ -208,8 +209,13 @@ fn check_laws(mut cases: Vec<Case>) {
     assert!(chosen.is_some() || 6 * counts[&(Harm::Overlap, Judged::Fails)] > cases.len());
 }
 
-fn check_unchanged_job(places: &[Place], servers: usize, seeds: u64) {
-    for &place in places {
+#[test]
+#[ignore = "slow"]
+fn the_unchanged_job_survives_the_random_faults_and_passes() {
+    let places = [Place::Everywhere, Place::Phase(0), Place::LaterLease];
+    let all = places.into_iter().flat_map(|place| [(place, 1), (place, 3)]);
+    let seeds = sized(SEEDS / 5, SEEDS);
+    for (place, servers) in all.take(sized(1, usize::MAX)) {
         let case = Case {
             mutant: Mutant { decision: Decision::Checks(Check::DeadlineAndRefusal), place },
             servers,
@@ -221,25 +227,7 @@ fn check_unchanged_job(places: &[Place], servers: usize, seeds: u64) {
 
 #[test]
 #[ignore = "slow"]
-fn the_unchanged_job_survives_the_random_faults_and_passes() {
-    check_unchanged_job(&[Place::Everywhere], 1, SEEDS / 5);
-}
-
-#[test]
-#[ignore = "takes minutes"]
-fn so_does_that_job_with_two_phases_or_leases_nightly() {
-    for servers in [1, 3] {
-        check_unchanged_job(
-            &[Place::Everywhere, Place::Phase(0), Place::LaterLease],
-            servers,
-            SEEDS,
-        );
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn no_faulty_mutant_of_a_sample_passes_and_none_is_falsely_accused() {
+fn no_faulty_mutant_passes_and_none_is_falsely_accused() {
     // Each needs another part of the table: a lasting error, a majority, the next lease, and a later row.
     let sample = [
         "1 Everywhere After(Renew, Error, Trusts)",
@@ -248,11 +236,5 @@ fn no_faulty_mutant_of_a_sample_passes_and_none_is_falsely_accused() {
         "1 LaterLease After(Acquire, Error, Trusts)",
     ];
     let case = |name| Case::all().into_iter().find(|case| case.name() == name).unwrap();
-    check_laws(sample.map(case).into());
-}
-
-#[test]
-#[ignore = "takes minutes"]
-fn the_same_holds_for_all_mutants_nightly() {
-    check_laws(Case::all());
+    check_laws(share(Case::all()).unwrap_or_else(|| sample.map(case).into()));
 }

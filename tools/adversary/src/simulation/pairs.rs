@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use leasehold_compare::{Basis, Learned};
 use leasehold_model::description::Library;
+use leasehold_test_size::{share, sized};
 
 use super::experiments::{correct, learned};
 use super::job::Job;
@@ -101,6 +102,7 @@ fn remedies(mistakes: &[Mistake], servers: usize) -> Vec<Left> {
     let pairs = Vec::from_iter(
         pairs.filter(|pair| pair.iter().any(|it| needs_majority(it.0)) == (servers > 1)),
     );
+    let pairs = share(pairs.clone()).unwrap_or(pairs);
     let results = in_parallel(&pairs, 2, |[one, other]| {
         let both = signs(&[one.0, other.0], servers, &usual)?;
         Some([(one, other), (other, one)].map(|(kept, remedied)| {
@@ -116,16 +118,13 @@ fn remedies(mistakes: &[Mistake], servers: usize) -> Vec<Left> {
 
 #[test]
 #[ignore = "slow"]
-fn retries_stay_beside_an_acquisition_in_two_commands_nightly() {
-    assert_eq!(remedies(&[Mistake::SeparateTtl, Mistake::ReusesToken], 1), [Left::Shown; 2]);
-}
-
-#[test]
-#[ignore = "takes minutes"]
-fn no_remedy_hides_another_mistake_nightly() {
-    let all = [1, 3].map(|servers| remedies(Mistake::ALL, servers)).concat();
+fn no_remedy_hides_another_mistake() {
+    let mistakes = sized(&[Mistake::SeparateTtl, Mistake::ReusesToken][..], Mistake::ALL);
+    let servers = sized(&[1][..], &[1, 3]);
+    let all = Vec::from_iter(servers.iter().flat_map(|servers| remedies(mistakes, *servers)));
     let count = |wanted| all.iter().filter(|left| **left == wanted).count();
     assert_eq!(count(Left::Hidden), 0);
     // A file that had nothing but `found` would hide nothing either.
+    assert!(count(Left::Shown) >= 2);
     assert!(count(Left::Shown) > 5 * (count(Left::OnlyInFound) + count(Left::NotSeenYet)));
 }

@@ -1,6 +1,7 @@
 //! Programs whose work stops after a fault, each beside its correct twin.
 
 use leasehold_history::Severity;
+use leasehold_test_size::seeds;
 
 use super::Program;
 use super::caller::{Caller, Reaction};
@@ -77,7 +78,7 @@ impl Program {
 
 #[test]
 #[ignore = "slow"]
-fn a_program_that_goes_on_or_exits_has_recovered_nightly() {
+fn a_program_that_goes_on_or_exits_has_recovered() {
     for kind in [job, service, leader] {
         for caller in
             [Caller::default(), after_attempt(Reaction::Exits), after_loss(Reaction::Exits)]
@@ -89,7 +90,7 @@ fn a_program_that_goes_on_or_exits_has_recovered_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_program_that_hangs_after_a_fault_gets_a_warning_nightly() {
+fn a_program_that_hangs_after_a_fault_gets_a_warning() {
     for kind in [job, service, leader] {
         for caller in [after_attempt(Reaction::Hangs), after_loss(Reaction::Hangs)] {
             let outcome = program(kind(caller)).recovery_is(Verdict::Found, "sends no more");
@@ -103,7 +104,7 @@ fn a_program_that_hangs_after_a_fault_gets_a_warning_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn renewing_a_lost_lease_for_ever_is_an_error_that_no_warning_hides_nightly() {
+fn renewing_a_lost_lease_for_ever_is_an_error_that_no_warning_hides() {
     let caller =
         Caller { after_failed_attempt: Reaction::Hangs, ..after_loss(Reaction::RenewsForEver) };
     for job in [job(caller), leader(caller), job(Caller { jobs: Some(1), ..caller })] {
@@ -125,7 +126,7 @@ fn renewals_that_only_ask_who_leads_are_no_error() {
 
 #[test]
 #[ignore = "slow"]
-fn a_long_backoff_needs_more_patience_nightly() {
+fn a_long_backoff_needs_more_patience() {
     let slow = || program(service(after_attempt(Reaction::BacksOff(20 * SECOND))));
     slow().recovery_is(Verdict::Found, "after the fault");
     slow().with(|it| it.options.patience = 20 * SECOND).recovery_is(Verdict::Clean, "");
@@ -179,7 +180,7 @@ fn a_plan_whose_fault_never_ends_checks_nothing() {
 
 #[test]
 #[ignore = "slow"]
-fn a_grant_whose_caller_has_given_up_must_not_be_renewed_nightly() {
+fn a_grant_whose_caller_has_given_up_must_not_be_renewed() {
     let once = |caller| job(Caller { jobs: Some(1), ..caller });
     let silent = |caller| Job { is_silent: true, ..service(caller) };
     for kind in [service, leader, once, silent] {
@@ -198,8 +199,8 @@ fn a_grant_whose_caller_has_given_up_must_not_be_renewed_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_busy_machine_neither_hides_a_hang_nor_accuses_a_correct_service_nightly() {
-    for seed in 0..6 {
+fn a_busy_machine_neither_hides_a_hang_nor_accuses_a_correct_service() {
+    for seed in seeds(2, 42) {
         let load = Load {
             seed,
             jitter: MS,

@@ -58,7 +58,7 @@ fn nor_does_it_if_the_holder_then_writes_something_else() {
 
 #[test]
 #[ignore = "slow"]
-fn holds_without_room_are_a_doubt_if_no_request_shows_the_data_nightly() {
+fn holds_without_room_are_a_doubt_if_no_request_shows_the_data() {
     let tested = Program::new("lock, file load, sleep 20, file store, unlock, repeat 220 db look")
         .test("no_room");
     assert!(tested.check().is_in_doubt && tested.check().reason.contains("more than 200 holds"));

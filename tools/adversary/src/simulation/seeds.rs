@@ -12,6 +12,7 @@ use std::ops::Range;
 use std::sync::Mutex;
 
 use leasehold::testing::rng::Rng;
+use leasehold_test_size::{seeds, sized};
 
 use super::Program;
 use super::caller::Caller;
@@ -273,13 +274,9 @@ fn check_seeds(usual: Range<u64>) -> Option<Vec<Tested>> {
 #[test]
 #[ignore = "slow"]
 fn no_mistake_is_called_clean_and_no_correct_job_fails() {
-    check_seeds(0..10);
-}
-
-#[test]
-#[ignore = "takes minutes"]
-fn the_same_holds_for_many_seeds_nightly() {
-    if let Some(tested) = check_seeds(0..3_000) {
+    let tested = check_seeds(seeds(10, 3_000));
+    // Ten seeds cannot have every fault.
+    if let Some(tested) = sized(None, tested) {
         let has_hit = |fault: &&Fault| tested.iter().any(|seed| seed.hits.contains(fault));
         // Only saved plans have `slow_reply`.
         assert_eq!(
@@ -299,7 +296,7 @@ fn verdict_when_idle(job: Job, hazard: Hazard) -> Verdict {
 
 #[test]
 #[ignore = "slow"]
-fn each_mistake_is_found_in_a_job_that_is_long_enough_nightly() {
+fn each_mistake_is_found_in_a_job_that_is_long_enough() {
     for &mistake in Mistake::ALL {
         let mut jobs = (0..10).map(|seed| draw_job(&mut Rng::new(seed, 0), Some(mistake)));
         let is_found = |job| verdict_when_idle(job, mistake.hazard()) == Verdict::Found;
@@ -309,7 +306,7 @@ fn each_mistake_is_found_in_a_job_that_is_long_enough_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_missing_join_is_not_clean_if_the_renewal_times_out_before_the_work_ends_nightly() {
+fn a_missing_join_is_not_clean_if_the_renewal_times_out_before_the_work_ends() {
     let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::Unjoined));
     let job = Job { ttl: 2 * SECOND, steps: 11, pace: 300 * MS, timeout: 50 * MS, ..job };
     let job = Job { is_silent: false, logs_renewals: false, stops_at_error: false, ..job };
@@ -322,13 +319,13 @@ fn a_missing_join_is_not_clean_if_the_renewal_times_out_before_the_work_ends_nig
 
 #[test]
 #[ignore = "slow"]
-fn a_timeout_at_the_end_of_the_work_is_told_from_a_cancellation_nightly() {
+fn a_timeout_at_the_end_of_the_work_is_told_from_a_cancellation() {
     let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::Unjoined));
     let job = Job { ttl: 2 * SECOND, steps: 11, pace: 100 * MS, logs_renewals: false, ..job };
     let hazard = Hazard::RenewalAfterOwnRelease;
     for is_silent in [false, true] {
         let job = Job { is_silent, stops_at_error: false, ..job };
-        for timeout in (50..=300).step_by(10).map(|time| time * MS) {
+        for timeout in (50..=300).step_by(sized(50, 10)).map(|time| time * MS) {
             let verdict = verdict_when_idle(Job { timeout, ..job }, hazard);
             assert_ne!(verdict, Verdict::Clean, "{timeout} {is_silent}");
         }
@@ -371,7 +368,7 @@ fn a_finding_of_a_plan_that_hit_by_luck_is_confirmed_with_another_plan() {
 
 #[test]
 #[ignore = "slow"]
-fn exploring_does_not_accuse_a_fenced_job_whose_pauses_were_spoilt_nightly() {
+fn exploring_does_not_accuse_a_fenced_job_whose_pauses_were_spoilt() {
     IS_SINGLE_THREADED.set(true);
     let case = Case::draw(2897);
     let explore = |seed| {

@@ -193,7 +193,7 @@ fn a_plan_that_was_saved_for_one_server_keeps_its_hazard_after_other_faults() {
 
 #[test]
 #[ignore = "slow"]
-fn a_need_for_all_servers_is_found_only_if_it_recurs_alone_nightly() {
+fn a_need_for_all_servers_is_found_only_if_it_recurs_alone() {
     struct Crowded([Program; 2], OnceLock<()>);
     impl Player for Crowded {
         type Error = ();

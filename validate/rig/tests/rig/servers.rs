@@ -7,7 +7,7 @@ use leasehold_rig::{Program, Server, eventually};
 
 #[test]
 #[ignore = "slow"]
-fn servers_of_forty_tests_are_killed_and_their_directories_removed_nightly() {
+fn servers_of_forty_tests_are_killed_and_their_directories_removed() {
     let test = |number: usize| {
         let servers: Vec<Server> =
             (0..5).map(|_| Server::start(Program::Redis, &[]).unwrap()).collect();

@@ -69,7 +69,7 @@ proptest! {
 
     #[test]
     #[ignore = "slow"]
-    fn hiding_the_texts_of_scripts_never_improves_a_verdict_nightly(seed: u64, has_faults: bool) {
+    fn hiding_the_texts_of_scripts_never_improves_a_verdict(seed: u64, has_faults: bool) {
         let run = Run::simulate(seed, has_faults);
         let ([right, wrong], [right_if_hidden, wrong_if_hidden]) = (errors(&run, true), errors(&run, false));
         prop_assert!(right.is_superset(&right_if_hidden), "{:?}", right_if_hidden.difference(&right));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
+use leasehold_test_size::sized;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
@@ -127,10 +128,10 @@ proptest! {
 
     #[test]
     #[ignore = "slow"]
-    fn other_words_never_make_a_hazard_found_or_clean_nightly(languages in languages()) {
+    fn other_words_never_make_a_hazard_found_or_clean(languages in languages()) {
         let is_decided = |verdict: &Verdict| matches!(verdict, Verdict::Found | Verdict::Clean);
         let (mut decided, mut kept, mut changes) = (0, 0, Vec::new());
-        for test in &*TESTS {
+        for test in TESTS.iter().step_by(sized(12, 1)) {
             let json = unpacked(&test.path);
             let before = verdicts(&json, &Language::Original);
             for language in &languages {
