@@ -4,27 +4,21 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
+    inputs:
+      share:
+        description: The share of the large size, from 1/7 to 7/7. By default, the day of the week chooses it.
 
 permissions:
   contents: read
 
 jobs:
   nightly:
-    strategy:
-      fail-fast: false
-      matrix:
-        stage: [
-          lint, api, search, large-search, seeds, agreement, guarantees, exclusion, reductions, upgrades, jobs, laws,
-          test-1, test-2, commands-1, commands-2, without-servers, card-lint, card-1, card-2, clocks, copies, compare-1,
-          compare-2, services-1, services-2, clients, races-1, races-2, races-3, playground, slurm, packages, wheel,
-          audit
-          ]
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 150
     # As for pull requests. The test on Slurm also creates network namespaces.
     container:
       image: rust:1.95-bookworm
-      options: --init --shm-size 1g ${{ matrix.stage == 'slurm' && '--privileged' || '' }}
+      options: --init --shm-size 1g --privileged
     steps:
       - name: Install Python, Java and Maven
         run: |
@@ -51,8 +45,9 @@ jobs:
         with:
           init-shell: none
 
-      - run: .ci/nightly ${{ matrix.stage }}
-        timeout-minutes: 45
+      - run: .ci/nightly
+        env:
+          TEST_SIZE: ${{ inputs.share }}
 
   # The whole program has dependencies in C, so only a Mac can show that it compiles for one.
   macos:

@@ -91,3 +91,8 @@ def replay(program: Path, subject: Subject, arguments: list[str]) -> None:
     if not any(subject.logs.glob("*/truth.json")):
         raise CardError(f"the test of {subject.name} has kept no logs\n{ended.stderr}")
     (subject.logs / "output.txt").write_text(ended.stdout + ended.stderr)
+
+
+if __name__ == "__main__":
+    # The names by which `.ci/diagnose` knows the subjects.
+    print(*(f"copies/{subject.name}" for subject in load_subjects()), sep="\n")

@@ -13,10 +13,9 @@ import card
 import copies
 import score_copies
 from card import BUILD, CARD, LOGS, MODES, ROOT, CardError, row, table
-from diagnosis import FORMS, TARGETS, Diagnosis, describe, diagnose, share
+from diagnosis import FORMS, REPORT, TARGETS, Diagnosis, describe, diagnose, published_misses, share
 from score_copies import Case
 
-REPORT = ROOT / "reports/diagnose.md"
 GRADES = ["right", "cautious", "silent", "wrong", "no trace"]
 COPIES = "copies"
 HOMEMADE = "homemade"
@@ -158,13 +157,19 @@ def render(
     )
 
 
-def missed_targets(by_form: dict[str, list[Diagnosis]]) -> list[str]:
+def excused(rows: list[str], is_whole: bool) -> dict[str, int]:
+    """For each form, how many misses of the programs in these rows of the report do not count."""
+    report = "" if is_whole else REPORT.read_text()
+    return {form: published_misses(report, rows, form) for form in FORMS}
+
+
+def missed_targets(by_form: dict[str, list[Diagnosis]], known: dict[str, int]) -> list[str]:
     problems = []
     for form, diagnoses in by_form.items():
         errors, lost = errors_for_losses(diagnoses)
         if not lost:
             problems.append(f"{form}: no run has lost a lease, so nothing was judged")
-        if 100 * errors < TARGETS.get(form, 0) * lost:
+        if 100 * (errors + known[form]) < TARGETS.get(form, 0) * lost:
             problems.append(f"{form}: {share(errors, lost)} are reported, not {TARGETS[form]} %")
         if wrong := sum(len(diagnosis.wrongly_seen()) for diagnosis in diagnoses):
             problems.append(f"{form}: {wrong} of the findings that are marked as seen are wrong")
@@ -239,10 +244,12 @@ def main() -> int:
         for form in TARGETS:
             print(f"\n{FORMS[form]}:\n{causes(by_form[form])}")
         print(f"\n{summary(by_form)}")
-        problems += missed_targets(by_form)
+        problems += missed_targets(by_form, excused(names, len(names) == len(nodes)))
     if subjects:
         print(f"\nreal copies:\n{score_copies.programs(cases)}\n\n{score_copies.summary(cases)}")
-        problems += score_copies.missed_targets(cases)
+        rows = [f"`{subject.name}`" for subject in subjects]
+        is_whole = len(subjects) == len(known_subjects)
+        problems += score_copies.missed_targets(cases, excused(rows, is_whole))
     if arguments.write:
         REPORT.write_text(render(program, by_form, names, cases))
     for problem in problems:

@@ -1,13 +1,16 @@
 """What `leasehold diagnose` says about the logs of one run, beside what really happened."""
 
 import json
+import re
 import subprocess
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypedDict
 
 from card import ROOT, CardError
 
+REPORT = ROOT / "reports/diagnose.md"
 # The directory of a run that has the logs, and its name in the report.
 FORMS = {
     "monitor": "from `MONITOR`",
@@ -200,3 +203,18 @@ def describe(diagnosis: Diagnosis, misses: list[str]) -> str:
             "found: " + (", ".join(findings) or "none"),
         ]
     )
+
+
+def published_misses(report: str, names: Iterable[str], form: str) -> int:
+    """How many runs of these programs the report lists as not reported in this form.
+
+    A target is a share of the runs of all programs, and a few programs have most of the misses. So
+    if only some programs are scored, their published misses do not count against the target.
+    """
+    misses = 0
+    for name in names:
+        line = re.search(rf"^\| {re.escape(name)} \| \d+ \|(.*)", report, re.MULTILINE)
+        shares = re.findall(r"(\d+) of (\d+)", line[1]) if line else []
+        for column, (reported, runs) in zip(FORMS, shares, strict=False):
+            misses += int(runs) - int(reported) if column == form else 0
+    return misses

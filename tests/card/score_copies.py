@@ -176,13 +176,13 @@ def programs(cases: list[Case]) -> str:
     return table(["program", "runs", *FORMS.values()], rows)
 
 
-def missed_targets(cases: list[Case]) -> list[str]:
+def missed_targets(cases: list[Case], known: dict[str, int]) -> list[str]:
     problems = []
     for form, column in by_form(cases).items():
         lost = [case for case in column if case.came_back("lost")]
         if not lost:
             problems.append(f"{form}: no copies have overlapped after a lost lease")
-        if 100 * sum(map(Case.is_reported, lost)) < TARGET * len(lost):
+        if 100 * (sum(map(Case.is_reported, lost)) + known[form]) < TARGET * len(lost):
             problems.append(f"{form}: {share_of(lost)} overlaps are reported, not {TARGET} %")
         if wrong := sum(len(case.wrongly_seen()) for case in column):
             problems.append(f"{form}: {wrong} of the findings that are marked as seen are wrong")
