@@ -210,15 +210,19 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog=".ci/compare", description=__doc__)
     parser.add_argument("program", metavar="PROGRAM", type=find_program, help="a `leasehold`")
     parser.add_argument("--all", action="store_true", help="all rows, not one for each library")
-    parser.add_argument("names", metavar="LIBRARY", nargs="*", help="all rows of these")
+    parser.add_argument("--list", action="store_true", help="only print the names of all rows")
+    parser.add_argument("names", metavar="NAME", nargs="*", help="a row, or a library for its rows")
     arguments = parser.parse_intermixed_args()
-    if unknown := [name for name in arguments.names if name not in names]:
-        parser.error(f"unknown library {unknown[0]}; choose from {', '.join(names)}")
+    if arguments.list:
+        print(*rows, sep="\n")
+        return 0
+    if unknown := [name for name in arguments.names if name not in [*names, *map(str, rows)]]:
+        parser.error(f"unknown name {unknown[0]}; choose from --list, or {', '.join(names)}")
     if outdated := list(outdated_recipes(rows)):
         sys.exit("\n".join(outdated))
 
     if arguments.names:
-        rows = [row for row in rows if row.library in arguments.names]
+        rows = [row for row in rows if {row.library, str(row)} & set(arguments.names)]
     elif not arguments.all:
         rows = [row for row in rows if row.quick]
     failed = False
