@@ -61,6 +61,7 @@ mod run_jobs;
 mod run_options;
 mod run_output;
 mod run_servers;
+mod screens;
 mod shards;
 mod shrink;
 mod simulator_within_model;
