@@ -549,6 +549,27 @@ fn the_simulated_server_agrees_with_redis_on_a_few_sequences() {
     compare_sequences(Program::Redis, runner_of(crate::QUICK_SEQUENCES));
 }
 
+/// Random sequences hardly ever ask for the very expiry that a key already has.
+#[test]
+fn each_condition_of_pexpire_agrees_with_redis_around_the_keys_own_expiry() {
+    if !is_installed(Program::Redis) {
+        return;
+    }
+    let mut real = Real::start(Program::Redis);
+    for before in ["del a", "set a x", "set a x PX 1000"] {
+        for change in ["pexpire a 999 E", "pexpire a 1000 E", "pexpire a 1001 E"] {
+            let mut run = Run::start(&mut real);
+            for (choice, condition) in (0..).zip(words("E")) {
+                for command in [before, change, "pttl a"] {
+                    let op = Op::Run { connection: 0, command, choices: [choice; 6], extra: 0 };
+                    let result = run.execute(&op);
+                    assert_eq!(result, Ok(()), "{before}; {change}, where E is {condition}");
+                }
+            }
+        }
+    }
+}
+
 fn compare_sequences(program: Program, mut runner: TestRunner) {
     if !is_installed(program) {
         return;
