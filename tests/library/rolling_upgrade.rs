@@ -255,7 +255,6 @@ macro_rules! for_each_release {
         mod for_each_release {
             $(#[test]
             #[ignore = "builds releases from the git history"]
-            #[expect(clippy::print_stderr, reason = "names the release that fails")]
             fn $test() {
                 for release in super::RELEASES.iter().rev().take(leasehold_test_size::sized(1, usize::MAX)) {
                     eprintln!("release {}", release.commit);

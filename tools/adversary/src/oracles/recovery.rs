@@ -125,8 +125,8 @@ impl<'a> AfterFaults<'a> {
                 leases.contains(&Health::Short) && !leases.contains(&Health::NotRenewed);
             leases.contains(&Health::Healthy) || has_only_short && self.run.log.end == End::CutOff
         } else {
-            let attempts = self.requests().filter(|it| it.role == Role::Acquire);
-            attempts.last().is_some_and(|it| self.is_recent(it.at))
+            let last_attempt = self.requests().rfind(|it| it.role == Role::Acquire);
+            last_attempt.is_some_and(|it| self.is_recent(it.at))
         }
     }
 
