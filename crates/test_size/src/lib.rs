@@ -60,8 +60,13 @@ pub fn sized<T>(small: T, large: T) -> T {
 }
 
 /// The seeds to try: `0..small`, or the chosen share of `0..large`.
+///
+/// # Panics
+/// If that share is empty, since the test would check nothing.
 pub fn seeds(small: u64, large: u64) -> Range<u64> {
-    Size::chosen().seeds(small, large)
+    let seeds = Size::chosen().seeds(small, large);
+    assert!(!seeds.is_empty(), "this share of {large} seeds is empty; give TEST_SIZE fewer shares");
+    seeds
 }
 
 /// The chosen share of `all` cases. `None` in the small size, for which the test picks its own sample.

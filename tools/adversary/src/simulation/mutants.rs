@@ -3,7 +3,8 @@
 //! 1. A mutant that random faults make fail does not pass, unless its overlap is too short to be seen.
 //! 2. Each finding has really happened in its run.
 //!
-//! With `TEST_SIZE=large`, `MUTANTS=TEXT` runs only the cases whose lines begin with this expression, and shows the runs of a single one.
+//! With `TEST_SIZE=large`, `MUTANTS=TEXT` runs only the cases whose lines begin with this expression, and shows
+//! the runs of a single one.
 
 use std::collections::BTreeMap;
 
