@@ -339,13 +339,16 @@ mod tests {
     use crate::log::MS;
     use crate::oracles::test_case::Case;
 
+    /// The hazards of late work, each with the fault at a renewal that costs the lease.
+    const LOSSES: [(Hazard, &str); 3] = [
+        (Hazard::WorksAfterRefusedRenewal, "steal"),
+        (Hazard::WorksAfterExpiry, "partition"),
+        (Hazard::RenewerDies, "refusal"),
+    ];
+
     #[test]
     fn work_must_stop_when_its_lease_ends() {
-        for (hazard, fault) in [
-            (Hazard::WorksAfterRefusedRenewal, "steal"),
-            (Hazard::WorksAfterExpiry, "partition"),
-            (Hazard::RenewerDies, "refusal"),
-        ] {
+        for (hazard, fault) in LOSSES {
             let case = Case::new(hazard);
             let until_expiry = format!("0 acquire, 100..2000 work, 550 {fault} renew#1");
             case.violated(&format!("{until_expiry}, 2100..2900 work"), "after the lease had ended");
@@ -359,11 +362,7 @@ mod tests {
 
     #[test]
     fn the_lag_of_a_line_never_turns_late_work_into_a_pass() {
-        for (hazard, fault) in [
-            (Hazard::WorksAfterRefusedRenewal, "steal"),
-            (Hazard::WorksAfterExpiry, "partition"),
-            (Hazard::RenewerDies, "refusal"),
-        ] {
+        for (hazard, fault) in LOSSES {
             let case = Case::new(hazard);
             let until_expiry = format!("0 acquire, 100..2000 work, 550 {fault} renew#1");
             let read_late_by =
