@@ -5,6 +5,7 @@ mod cjson;
 mod random;
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 use mlua::chunk::ChunkMode;
 use mlua::{
@@ -25,6 +26,9 @@ const SCRIPT: &str = "@user_script";
 /// about a second.
 const MAX_INSTRUCTIONS: u32 = 200_000_000;
 const COUNTED_INSTRUCTIONS: u32 = 1_000_000;
+
+/// A client may put its values into the text of each script, and Lua keeps only so many references.
+const MOST_COMPILED: usize = 256;
 
 const ENDLESS: &str = "ERR this simulated server ends scripts that run for more than a second";
 const NO_COMMAND: Text =
@@ -68,6 +72,8 @@ struct Interpreter {
     /// The function `xpcall` of Lua.
     xpcall: Function,
     describe_error: Function,
+    /// By their text. As in Redis, a script is compiled only once.
+    compiled: RefCell<BTreeMap<Vec<u8>, Function>>,
 }
 
 /// What the interpreter knows about the script that is running.
@@ -122,11 +128,28 @@ impl Interpreter {
             }
             check_limit(lua).map(|()| VmState::Continue)
         })?;
-        Ok(Interpreter { lua, globals, redis, xpcall, describe_error })
+        Ok(Interpreter {
+            lua,
+            globals,
+            redis,
+            xpcall,
+            describe_error,
+            compiled: RefCell::default(),
+        })
     }
 
     fn load(&self, text: &[u8]) -> Result<Function> {
-        self.lua.load(text).set_name(SCRIPT).set_mode(ChunkMode::Text).into_function()
+        let mut compiled = self.compiled.borrow_mut();
+        if let Some(function) = compiled.get(text) {
+            return Ok(function.clone());
+        }
+        let function =
+            self.lua.load(text).set_name(SCRIPT).set_mode(ChunkMode::Text).into_function()?;
+        if compiled.len() == MOST_COMPILED {
+            compiled.clear();
+        }
+        compiled.insert(text.to_vec(), function.clone());
+        Ok(function)
     }
 
     /// Runs a script. Returns whether it ended without an error, and its result or the description
