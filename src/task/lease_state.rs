@@ -125,6 +125,10 @@ impl LeaseState {
 
     /// The commands of a step, with their arguments.
     pub(crate) fn output(&mut self, commands: Commands, end: Option<LeaseEnd>) -> StepOutput {
+        #[cfg(feature = "testing")]
+        if let Some(watcher) = self.waiter.as_ref().and_then(|waiter| waiter.handle.watcher()) {
+            watcher.sends(commands);
+        }
         let lease = &self.managed.lease;
         StepOutput {
             id: self.id,

@@ -3,6 +3,7 @@
 //! Messages are events in a queue that is ordered by time. A task delivers them when the time of the
 //! tokio runtime has come, so paused time works, and the same calls give the same run.
 
+mod aimed;
 mod replication;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -14,7 +15,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::server::{Change, ConnectionId, Server, TtlEvent};
+use super::server::{Change, ConnectionId, KeyEvent, Server};
+pub(super) use aimed::Route;
 use replication::{Replica, ReplicationEvent};
 
 /// Where a message goes.
@@ -65,19 +67,22 @@ pub(super) type Tap = Box<dyn FnMut(HostId, LinkId, Traffic<'_>) + Send>;
 pub(super) enum Traffic<'a> {
     /// The client sends a request.
     Sent { number: u64, bytes: &'a [u8] },
-    /// A request reaches the server.
-    Arrived { number: u64 },
-    /// The server lacks something that a request needs, and that real Redis has.
-    Unsupported(String),
-    /// A request has changed the TTL of a key, or has come after its end.
-    Ttl {
+    /// A request has run on a server. The events begin with the keys that had expired before it.
+    Ran {
         #[cfg_attr(
             not(all(unix, feature = "testing-data")),
             expect(dead_code, reason = "no URLs")
         )]
         node: usize,
-        event: TtlEvent,
+        number: u64,
+        events: &'a [KeyEvent],
     },
+    /// The server has written something, `after` the request with this number.
+    Written { after: u64, bytes: &'a [u8] },
+    /// The server lacks something that a request needs, and that real Redis has.
+    Unsupported(String),
+    /// The connection breaks.
+    Broken,
     /// The client reads what the server has written `after` the request with this number.
     Read { after: u64, bytes: Vec<u8> },
 }
@@ -143,13 +148,6 @@ pub(super) struct Node {
 
 type LinkId = u64;
 
-/// The messages at which a delay can be aimed.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Route {
-    Host(HostId),
-    Link(LinkId),
-}
-
 /// Identifies the machine of a client: the seed of its random numbers.
 pub(super) type HostId = u64;
 
@@ -171,6 +169,8 @@ struct Link {
     /// Whether the network silently drops all requests, or all replies.
     drops_requests: bool,
     drops_replies: bool,
+    /// Whether the connection breaks at the next request, or at its reply.
+    breaks_at: Option<Direction>,
     /// How much longer each request takes.
     extra_delay: Duration,
     /// When the last message in each direction arrives: none overtakes another.
@@ -204,6 +204,10 @@ enum Event {
     Close {
         link: LinkId,
     },
+    /// Both sides lose the connection, with all that is under way on it.
+    Break {
+        link: LinkId,
+    },
 }
 
 impl Event {
@@ -212,7 +216,8 @@ impl Event {
             Event::Request { link, .. }
             | Event::Hangup { link }
             | Event::Reply { link, .. }
-            | Event::Close { link } => Some(link),
+            | Event::Close { link }
+            | Event::Break { link } => Some(link),
             Event::Replication { .. } => None,
         }
     }
@@ -272,12 +277,6 @@ impl Network {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Lets the next message on a route in this direction take `delay`.
-    #[cfg(feature = "testing-data")]
-    pub(super) fn delay_next(&self, route: Route, direction: Direction, delay: Duration) {
-        self.lock().aimed.insert(route, (direction, delay));
     }
 
     /// Connects a client. This takes as long as a request and its reply.
@@ -417,6 +416,7 @@ impl State {
             is_ending: false,
             drops_requests: false,
             drops_replies: false,
+            breaks_at: None,
             extra_delay: Duration::ZERO,
             last_request: now,
             last_reply: now,
@@ -438,8 +438,15 @@ impl State {
             Some(_) if link.is_closed => return false,
             Some(_) if link.drops_requests => {}
             Some(bytes) => {
+                let breaks_at = link.breaks_at.take();
+                if breaks_at == Some(Direction::Request) {
+                    self.schedule(at, Event::Break { link: id });
+                }
                 self.schedule(at, Event::Request { link: id, bytes: bytes.to_vec() });
                 let number = self.last_event;
+                if breaks_at == Some(Direction::Reply) {
+                    self.schedule(at, Event::Break { link: id });
+                }
                 self.tap.iter_mut().for_each(|tap| tap(host, id, Traffic::Sent { number, bytes }));
             }
             None => self.schedule(at, Event::Hangup { link: id }),
@@ -465,7 +472,8 @@ impl State {
             Event::Request { link, .. }
             | Event::Hangup { link }
             | Event::Reply { link, .. }
-            | Event::Close { link } => self.deliver_on(link, at, number, event),
+            | Event::Close { link }
+            | Event::Break { link } => self.deliver_on(link, at, number, event),
         }
     }
 
@@ -477,7 +485,7 @@ impl State {
         let reach =
             if self.nodes[node].server == server { self.nodes[node].reach } else { Reach::Up };
         let is_held = match event {
-            Event::Request { .. } | Event::Hangup { .. } => {
+            Event::Request { .. } | Event::Hangup { .. } | Event::Break { .. } => {
                 is_separated || matches!(reach, Reach::Isolated | Reach::Frozen)
             }
             Event::Reply { .. } | Event::Close { .. } => is_separated || reach == Reach::Isolated,
@@ -491,13 +499,16 @@ impl State {
             Event::Request { bytes, .. } => {
                 self.digest = hash(self.digest ^ at.as_nanos() as u64, &bytes);
                 link.last_delivered = number;
-                self.tap.iter_mut().for_each(|tap| tap(link.host, id, Traffic::Arrived { number }));
                 self.run_requests(id, &bytes, at);
                 // A request that blocks has no reply, so it may be the last message.
                 self.disconnect_if_ended(id).iter_mut().for_each(Link::wake);
             }
             Event::Replication { .. } => {}
             Event::Hangup { .. } => drop(self.disconnect(id)),
+            Event::Break { .. } => {
+                self.tap.iter_mut().for_each(|tap| tap(link.host, id, Traffic::Broken));
+                self.disconnect(id).iter_mut().for_each(Link::wake);
+            }
             Event::Reply { bytes, after, .. } => {
                 link.inbox.extend(&bytes);
                 if self.tap.is_some() {
@@ -537,13 +548,12 @@ impl State {
             process.take_changes();
         }
         if self.tap.is_some() {
-            process.watch_ttls();
+            process.watch_keys();
         }
         process.receive(at, connection, bytes);
         if let Some(tap) = &mut self.tap {
-            for event in process.take_ttl_events() {
-                tap(host, link, Traffic::Ttl { node, event });
-            }
+            let events = &process.take_key_events();
+            tap(host, link, Traffic::Ran { node, number: request, events });
         }
         if let Some(writes) = &mut self.writes {
             let offset = process.offset();
@@ -582,14 +592,19 @@ impl State {
             let is_open = self.servers[server].is_open(connection);
             self.servers[server].take_output(connection, &mut bytes);
             let Some(&id) = self.by_connection.get(&(server, connection)) else { continue };
-            let Some(&Link { host, node, .. }) = self.links.get(&id) else { continue };
+            let Some(&Link { host, node, last_delivered: after, .. }) = self.links.get(&id) else {
+                continue;
+            };
+            if let Some(tap) = self.tap.as_mut().filter(|_| !bytes.is_empty()) {
+                tap(host, id, Traffic::Written { after, bytes: &bytes });
+            }
             let delay =
                 self.draw_delay(Some(id), Message { host, node, direction: Direction::Reply });
             let Some(link) = self.links.get_mut(&id).filter(|link| !link.drops_replies) else {
                 continue;
             };
             link.last_reply = link.last_reply.max(now + delay);
-            let (at, after) = (link.last_reply, link.last_delivered);
+            let at = link.last_reply;
             if !bytes.is_empty() {
                 self.schedule(at, Event::Reply { link: id, after, bytes });
             }
@@ -725,7 +740,7 @@ impl State {
             let is_dropped = match event {
                 Event::Request { .. } => direction == Direction::Request,
                 Event::Reply { .. } | Event::Close { .. } => direction == Direction::Reply,
-                Event::Hangup { .. } | Event::Replication { .. } => false,
+                Event::Hangup { .. } | Event::Break { .. } | Event::Replication { .. } => false,
             };
             !is_dropped || event.link().is_none_or(|link| !silent.contains(&link))
         };

@@ -34,4 +34,6 @@ pub use leasehold_simulated_redis::{
     ConnectionId, Options, Product, Server, ServerClock, State, StoredKey, UnknownRule, User,
     Version,
 };
-pub(super) use leasehold_simulated_redis::{SlotTable, Snapshot, TtlChange, TtlEvent, slot_of};
+pub(super) use leasehold_simulated_redis::{
+    KeyChange, KeyEvent, SlotTable, Snapshot, first_key, slot_of,
+};

@@ -47,21 +47,32 @@ pub struct ExecutedCommand {
     pub is_from_script: bool,
 }
 
-/// What has happened to the TTL of a key.
+/// What has happened to a key.
 #[derive(Debug)]
-pub struct TtlEvent {
+pub struct KeyEvent {
+    /// The number that `SELECT` takes.
     pub database: u8,
+    /// Its name.
     pub key: Vec<u8>,
-    pub change: TtlChange,
+    /// One command can cause several, such as `Stored`, `Ttl` and `Written`.
+    pub change: KeyChange,
 }
 
-#[derive(Clone, Copy, Debug)]
-pub enum TtlChange {
-    /// In milliseconds.
-    Set(i64),
-    /// The key is deleted, or stays for ever.
-    Removed,
-    Expired,
+/// One step of a change to a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyChange {
+    /// The key is new, or has another value in place of its old one.
+    Stored,
+    /// It expires in so many milliseconds.
+    Ttl(i64),
+    /// It has lost its TTL, and stays for ever.
+    Persisted,
+    /// A command has removed it.
+    Deleted,
+    /// It has expired so many milliseconds ago. A server notices that at its next request.
+    Expired(i64),
+    /// Ends every change, also one of a part of the value.
+    Written,
 }
 
 /// Who has called a command.
@@ -103,19 +114,21 @@ impl Server {
         }
     }
 
-    /// Records for [`take_ttl_events`](Self::take_ttl_events), until a restart without data.
+    /// Records for [`take_key_events`](Self::take_key_events), until a restart without data.
     #[doc(hidden)]
-    pub fn watch_ttls(&mut self) {
-        self.keys.ttl_events.get_or_insert_default();
+    pub fn watch_keys(&mut self) {
+        self.keys.events.get_or_insert_default();
     }
 
-    /// Returns what has happened to TTLs since the last call, in order.
+    /// Returns what has happened to keys since the last call, in order.
     #[doc(hidden)]
-    pub fn take_ttl_events(&mut self) -> Vec<TtlEvent> {
-        let mut events = self.keys.ttl_events.as_mut().map(std::mem::take).unwrap_or_default();
+    pub fn take_key_events(&mut self) -> Vec<KeyEvent> {
+        let mut events = self.keys.events.as_mut().map(std::mem::take).unwrap_or_default();
         for event in &mut events {
-            if let TtlChange::Set(ms) = &mut event.change {
+            if let KeyChange::Ttl(ms) = &mut event.change {
                 *ms = ms.saturating_sub(self.now_ms());
+            } else if let KeyChange::Expired(ms) = &mut event.change {
+                *ms = self.now_ms().saturating_sub(*ms);
             }
         }
         events

@@ -105,6 +105,11 @@ impl Access {
     }
 }
 
+/// The first key among the arguments of a command, if it has one and the data server knows the command.
+pub fn first_key<'a>(arguments: &[&'a [u8]]) -> Option<&'a [u8]> {
+    find(arguments, Version::REDIS_7_0).ok()?.access.keys(arguments).next()
+}
+
 /// Flags of commands. Some are also ACL categories.
 pub(super) mod flag {
     pub(crate) const READ: u32 = 1 << 0;

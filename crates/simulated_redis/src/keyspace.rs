@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::changes::{TtlChange, TtlEvent};
+use super::changes::{KeyChange, KeyEvent};
 use super::errors;
 use super::hashes::Hash;
 use super::lists::List;
@@ -46,8 +46,8 @@ pub(super) struct Keyspace {
     changed: BTreeSet<Vec<u8>>,
     /// The changed keys for [`Server::take_changes`](super::Server::take_changes), once it was called.
     pub(super) observed: Option<BTreeSet<(u8, Vec<u8>)>>,
-    /// For [`Server::take_ttl_events`](super::Server::take_ttl_events), with times since 1970.
-    pub(super) ttl_events: Option<Vec<TtlEvent>>,
+    /// For [`Server::take_key_events`](super::Server::take_key_events), with times since 1970.
+    pub(super) events: Option<Vec<KeyEvent>>,
 }
 
 /// A key that a connection watches.
@@ -68,7 +68,7 @@ impl Keyspace {
             is_tracked: false,
             changed: BTreeSet::new(),
             observed: None,
-            ttl_events: None,
+            events: None,
         }
     }
 
@@ -118,7 +118,14 @@ impl Keyspace {
 
     /// Stores a value in place of any other.
     pub(super) fn set(&mut self, database: u8, key: &[u8], value: Value, expires_ms: Option<i64>) {
-        let before = self.entry(database, key).and_then(|entry| entry.expiry);
+        let old = self.entry(database, key);
+        let before = old.and_then(|entry| entry.expiry);
+        // Some locks renew by storing their token again.
+        let is_same = matches!((old.map(|entry| &entry.value), &value),
+            (Some(Value::String(old)), Value::String(new)) if old == new);
+        if !is_same {
+            self.note(database, key, KeyChange::Stored);
+        }
         let expiry = self.schedule(database, key, before, expires_ms);
         let entry = Entry { value, expiry };
         let keys = &mut self.databases[usize::from(database)];
@@ -155,7 +162,7 @@ impl Keyspace {
     ) -> Option<Expiry> {
         let scheduled = before.and_then(|expiry| self.expiries.remove(&expiry));
         if before.map(|(at_ms, _)| at_ms) != expires_ms {
-            self.note_ttl(database, key, expires_ms.map_or(TtlChange::Removed, TtlChange::Set));
+            self.note(database, key, expires_ms.map_or(KeyChange::Persisted, KeyChange::Ttl));
         }
         let expires_ms = expires_ms?;
         self.last_number += 1;
@@ -169,8 +176,8 @@ impl Keyspace {
         let Some(entry) = self.databases[usize::from(database)].remove(key) else { return false };
         if let Some(expiry) = entry.expiry {
             self.expiries.remove(&expiry);
-            self.note_ttl(database, key, TtlChange::Removed);
         }
+        self.note(database, key, KeyChange::Deleted);
         self.touch(database, key);
         true
     }
@@ -201,10 +208,10 @@ impl Keyspace {
             if first.key().0 > until_ms {
                 break;
             }
-            let (database, key) = first.remove();
+            let ((at_ms, _), (database, key)) = first.remove_entry();
             self.databases[usize::from(database)].remove(&key);
-            self.touch(database, &key);
-            self.note_ttl(database, &key, TtlChange::Expired);
+            self.note(database, &key, KeyChange::Expired(at_ms));
+            self.notify(database, &key);
             any = true;
         }
         any
@@ -219,6 +226,12 @@ impl Keyspace {
 
     /// Notes that a key has changed, for transactions and client tracking.
     pub(super) fn touch(&mut self, database: u8, key: &[u8]) {
+        self.note(database, key, KeyChange::Written);
+        self.notify(database, key);
+    }
+
+    /// The part of [`touch`](Self::touch) that also applies to an expiry, which no command has written.
+    fn notify(&mut self, database: u8, key: &[u8]) {
         self.offset += 1;
         if !self.watched.is_empty()
             && let Some(watched) = self.watched.get_mut(&(database, key.to_vec()))
@@ -233,9 +246,9 @@ impl Keyspace {
         }
     }
 
-    fn note_ttl(&mut self, database: u8, key: &[u8], change: TtlChange) {
-        if let Some(events) = &mut self.ttl_events {
-            events.push(TtlEvent { database, key: key.to_vec(), change });
+    fn note(&mut self, database: u8, key: &[u8], change: KeyChange) {
+        if let Some(events) = &mut self.events {
+            events.push(KeyEvent { database, key: key.to_vec(), change });
         }
     }
 

@@ -72,7 +72,9 @@ pub use version::{Product, Version};
 
 use blocking::Blocked;
 #[doc(hidden)]
-pub use changes::{TtlChange, TtlEvent};
+pub use changes::{KeyChange, KeyEvent};
+#[doc(hidden)]
+pub use command_table::first_key;
 use connection::Connection;
 use keyspace::{DATABASES, Keyspace, Value};
 use order::Order;

@@ -77,7 +77,7 @@ impl AsyncWrite for DataStream {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         if let Some(process) = self.process {
-            self.run.note_request(process, DATA_SERVER, self.stream.link);
+            self.run.note_request(process, DATA_SERVER, self.stream.link, bytes);
         }
         self.stream.poll_write(bytes)
     }

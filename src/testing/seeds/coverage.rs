@@ -4,18 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::Seeds;
+use super::aimed_coverage::AimedCoverage;
 use super::difference::Difference;
-use super::draw::{LONGEST_TTL_MS, Lock};
+use super::draw::Lock;
 use super::fault::{FaultKind, Seconds};
 use super::keys::KeyCount;
+use super::limits::LONGEST_TTL_MS;
 use super::run::Outcome;
 use super::texts::shown;
+use super::work::WorkCount;
 use crate::protocol::Config;
 
 /// A pass names so many keys.
 const MOST_KEYS: usize = 5;
 
 /// What happened in the runs with faults of a test that has passed. Its text also says what was assumed.
+///
+/// Leases, keys and faults are counted in the one run of each seed that has random faults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     seeds: u64,
@@ -46,6 +51,12 @@ pub struct Coverage {
     has_plain_tasks: bool,
     restartable: BTreeSet<usize>,
     never_paused: BTreeSet<usize>,
+    may_break_connections: bool,
+    work: WorkCount,
+    pub(super) aimed: AimedCoverage,
+    pub(super) played_pins: usize,
+    /// Their numbers, counted from 1.
+    pub(super) missed_pins: Vec<usize>,
 }
 
 impl Coverage {
@@ -61,6 +72,7 @@ impl Coverage {
             has_long_pauses: seeds.long_pauses,
             may_lose_data: seeds.may_lose_data(config),
             has_unguarded_data_loss: seeds.unguarded_data_loss,
+            may_break_connections: seeds.allows(FaultKind::BrokenConnection),
             ..Coverage::default()
         }
     }
@@ -93,9 +105,15 @@ impl Coverage {
         self.never_paused.extend(&run.never_paused);
         self.has_url |= run.has_url;
         self.restartable.extend(&run.restartable);
+        self.work.steps += run.work.steps;
+        self.work.changes_of_holder += run.work.changes_of_holder;
         for fault in &run.injected {
             *self.faults.entry(fault.kind.class()).or_default() += 1;
         }
+    }
+
+    pub(super) fn has_faults(&self) -> bool {
+        self.faults() > 0 || !self.aimed.faults.is_empty()
     }
 
     pub(super) fn has_lock(&self) -> bool {
@@ -122,7 +140,10 @@ impl Coverage {
     pub(super) fn gaps(&self) -> Vec<String> {
         let mut gaps = Vec::new();
         if self.has_other_lock() {
-            let kept = self.keys.iter().filter(|(_, count)| count.expired == 0);
+            let kept = self
+                .keys
+                .iter()
+                .filter(|(name, count)| count.expired == 0 && !self.aimed.expired.contains(*name));
             let mut names = Vec::from_iter(kept.take(MOST_KEYS + 1).map(|(name, _)| shown(name)));
             names.iter_mut().skip(MOST_KEYS).for_each(|name| *name = "and more".to_owned());
             if !names.is_empty() {
@@ -131,7 +152,7 @@ impl Coverage {
                     names.join(", ")
                 ));
             }
-        } else if self.lost_leases == 0 {
+        } else if self.lost_leases + self.aimed.lost_leases == 0 {
             let can_be_paused = self.never_paused.len() < self.most_processes
                 && !self.left_out.contains(&FaultKind::Pause);
             let setting = if !self.has_long_pauses && can_be_paused {
@@ -155,12 +176,29 @@ impl Coverage {
             gaps.push(text.to_owned());
         }
         let wants_kills = !self.restartable.is_empty() && !self.left_out.contains(&FaultKind::Kill);
-        if wants_kills && self.count(FaultKind::Kill) == 0 {
+        let has_hit = |kind| self.count(kind) > 0 || self.aimed.faults.contains_key(&kind);
+        if wants_kills && !has_hit(FaultKind::Kill) {
             gaps.push(
                 "a killed process, because no kill hit one that was running; run more seeds"
                     .to_owned(),
             );
         }
+        if self.may_break_connections && !has_hit(FaultKind::BrokenConnection) {
+            gaps.push(
+                "a broken connection, because no seed has broken one; run more seeds".to_owned(),
+            );
+        }
+        if self.work.steps > 0 && self.work.changes_of_holder == 0 {
+            let text = "two holders, because each resource of `Process::work_step` had only one; let processes compete for the same";
+            gaps.push(text.to_owned());
+        }
+        gaps.extend(self.aimed.gap());
+        gaps.extend(self.missed_pins.iter().map(|number| {
+            format!(
+                "pin {number}, because the test no longer sends its requests or allows its faults; \
+                 if a fix has changed them, remove it"
+            )
+        }));
         gaps
     }
 
@@ -188,6 +226,17 @@ impl Coverage {
     /// Returns how many faults began while the test was running.
     pub fn faults(&self) -> u64 {
         self.faults.values().sum()
+    }
+
+    /// Returns how many cells of the table of aimed faults were played. A cell is a kind of request, a fault,
+    /// and the moment at which that ends.
+    pub fn aimed_cells(&self) -> u64 {
+        self.aimed.cells()
+    }
+
+    /// Returns how many [pins](Seeds::pin) have found their requests.
+    pub fn played_pins(&self) -> u64 {
+        self.played_pins as u64
     }
 
     fn count(&self, kind: FaultKind) -> u64 {
@@ -252,9 +301,10 @@ impl Coverage {
             self.uses_nodes() && !self.may_lose_data,
             "no restart loses data (see `Seeds::unguarded_data_loss`)",
         );
+        add(self.has_data_server, "the data server never restarts");
         add(
-            self.has_data_server,
-            "the data server never restarts, and its connections never break",
+            !self.may_break_connections && (self.has_data_server || self.node_requests > 0),
+            "no connection breaks while its server runs (see `Seeds::broken_connections`)",
         );
         let node_urls = if self.node_requests > 0 { " and `node_urls`" } else { "" };
         add(
@@ -301,7 +351,16 @@ impl fmt::Display for Coverage {
         if self.has_data_server {
             writeln!(f, "Data:    requests {}", self.data_requests)?;
         }
+        if self.work.steps > 0 {
+            let WorkCount { steps, changes_of_holder } = self.work;
+            writeln!(f, "Work:    steps {steps}, changes of holder {changes_of_holder}")?;
+        }
         self.write_faults(f)?;
+        write!(f, "{}", self.aimed)?;
+        let pins = self.played_pins + self.missed_pins.len();
+        if pins > 0 {
+            writeln!(f, "Pins:    played {} of {pins}", self.played_pins)?;
+        }
         write!(f, "Assumed: {}", self.assumptions().join("\n         "))?;
         if self.seeds_without_lease > 0 {
             write!(f, "\nNote:    {} of the seeds acquired no lock", self.seeds_without_lease)?;

@@ -98,8 +98,8 @@ impl Run {
                 // A service may turn the error into a status code, and its test would pass for no reason.
                 unsupported.get_or_init(|| (server, shown(missing)));
                 failed.notify_one();
-            } else if let Traffic::Ttl { event, .. } = &traffic {
-                recorder.record_ttl(process, server, event);
+            } else if let Traffic::Ran { number, events, .. } = traffic {
+                recorder.record_run(process, server, number, events);
             } else if let Some(process) = process {
                 recorder.record_traffic(process, server, connection, traffic);
             }

@@ -1,10 +1,10 @@
-//! Draws the faults of a seed, to fit its run without faults.
+//! Draws the random faults of a seed, to fit its run without faults.
 
-use super::Seeds;
-use super::fault::{DATA_SERVER, Fault, FaultKind, Kind, Trigger};
+use super::fault::{DATA_SERVER, End, Fault, Kind, Trigger};
+use super::limits::Limits;
 use super::observer::Moment;
 use super::run::Outcome;
-use crate::protocol::Config;
+use super::settings::Seeds;
 use crate::testing::Direction;
 use crate::testing::rng::Rng;
 
@@ -14,12 +14,6 @@ const MAX_FAULTS: u64 = 6;
 const MAX_FAULTS_AT_DATA: u64 = 2;
 
 const MAX_KILLS: u64 = 2;
-
-/// More than a client needs to connect again.
-const RECONNECT_MS: u64 = 5_000;
-
-/// Faults are sized by no longer TTL of a key. A service that polls would take too long to wait them out.
-pub(super) const LONGEST_TTL_MS: u64 = 600_000;
 
 /// The lock at which faults are aimed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +33,7 @@ pub(super) enum Stream {
     #[cfg(all(unix, feature = "testing-data"))]
     Clients,
     System = 5,
+    Aim,
 }
 
 impl Stream {
@@ -47,19 +42,10 @@ impl Stream {
     }
 }
 
-pub(super) fn faults(
-    seed: u64,
-    seeds: &Seeds,
-    config: &Config,
-    lock: Lock,
-    calm: &Outcome,
-) -> Vec<Fault> {
-    let grants = grants(lock, calm);
-    if grants.is_empty() {
-        return Vec::new();
-    }
+pub(super) fn faults(seed: u64, limits: &Limits<'_>) -> Vec<Fault> {
+    let &Limits { seeds, lock, calm, .. } = limits;
     let sent = calm.data_requests + calm.node_requests;
-    let mut draw = Draw { rng: Stream::Faults.of(seed), seeds, config, lock, calm, grants, sent };
+    let mut draw = Draw { rng: Stream::Faults.of(seed), limits, seeds, calm, sent };
     let count = draw.rng.between(1, MAX_FAULTS);
     let mut faults: Vec<Fault> = (0..count).map(|_| draw.fault()).collect();
     if lock == Lock::Client && seeds.drift_ppm() > 0 && draw.rng.percent(30) {
@@ -88,34 +74,8 @@ pub(super) fn faults(
     if lock == Lock::Other && calm.node_requests == 0 {
         faults.iter_mut().for_each(move_to_data_server);
     }
-    if lock == Lock::Other && !seeds.long_pauses {
-        // A run learns of a TTL only when its request arrives, and a pause may begin before that.
-        let harmless_ms = calm.ttls.iter().map(|it| it.ttl_ms / 4).min().unwrap_or(0);
-        for pause in faults.iter_mut().filter(|fault| fault.kind == Kind::Pause) {
-            pause.lasts_ms = pause.lasts_ms.min(harmless_ms);
-        }
-    }
     // After the draw, so that a seed keeps its other faults when one kind is switched off.
-    faults.retain(|fault| !seeds.left_out.contains(&fault.kind.class()));
-    if seeds.left_out.contains(&FaultKind::SlowData) {
-        faults.retain(|fault| {
-            !matches!(fault.kind, Kind::SlowData(_)) && fault.nodes != [DATA_SERVER]
-        });
-        faults.iter_mut().for_each(|fault| fault.nodes.retain(|node| *node != DATA_SERVER));
-    }
-    faults
-}
-
-/// When the leases of the run without faults began. For another lock, a renewal counts too.
-fn grants(lock: Lock, calm: &Outcome) -> Vec<(Trigger, Moment)> {
-    if lock == Lock::Client {
-        return (0..).map(Trigger::Grant).zip(calm.grants.iter().copied()).collect();
-    }
-    let has_short_ttl = calm.ttls.iter().any(|it| it.ttl_ms <= LONGEST_TTL_MS);
-    let all = (0..).map(Trigger::Ttl).zip(calm.ttls.iter().copied());
-    all.filter(|(_, it)| it.ttl_ms <= LONGEST_TTL_MS || !has_short_ttl)
-        .map(|(trigger, it)| (trigger, Moment { ttl_ms: it.ttl_ms.min(LONGEST_TTL_MS), ..it }))
-        .collect()
+    faults.into_iter().filter_map(|fault| limits.restrict(fault)).collect()
 }
 
 /// A fault of nodes that nobody uses would be counted, and test nothing.
@@ -123,18 +83,18 @@ fn move_to_data_server(fault: &mut Fault) {
     fault.kind = match fault.kind {
         Kind::Partition | Kind::Isolation | Kind::Restart { .. } => Kind::Partition,
         Kind::Delay { .. } | Kind::NodeDrift { .. } => Kind::Delay { longest_ms: fault.lasts_ms },
-        Kind::SlowData(_) | Kind::Pause | Kind::ClientDrift { .. } | Kind::Kill => return,
+        Kind::Slow(_) | Kind::Break(_) | Kind::Pause | Kind::ClientDrift { .. } | Kind::Kill => {
+            return;
+        }
     };
     fault.nodes = vec![DATA_SERVER];
 }
 
 struct Draw<'a> {
     rng: Rng,
+    limits: &'a Limits<'a>,
     seeds: &'a Seeds,
-    config: &'a Config,
-    lock: Lock,
     calm: &'a Outcome,
-    grants: Vec<(Trigger, Moment)>,
     /// How many requests a [`Trigger::Data`] can mean.
     sent: usize,
 }
@@ -148,9 +108,10 @@ impl Draw<'_> {
             trigger,
             after_ms: self.countdown_ms(at_ms),
             lasts_ms,
+            end: End::Fixed,
             process: self.rng.percent(25).then(|| self.index(self.calm.processes)),
             nodes: self.nodes(),
-            may_cost_ms: self.cost_ms(lasts_ms, ttl_ms),
+            may_cost_ms: self.limits.cost_ms(lasts_ms, ttl_ms),
         }
     }
 
@@ -159,15 +120,16 @@ impl Draw<'_> {
     fn faults_at_data(&mut self) -> Vec<Fault> {
         let (_, Moment { ttl_ms, .. }) = self.grant();
         let lasts_ms = self.length_ms(ttl_ms);
-        let [request, reply] = [Direction::Request, Direction::Reply].map(Kind::SlowData);
+        let [request, reply] = [Direction::Request, Direction::Reply].map(Kind::Slow);
         let fault = Fault {
             kind: self.rng.pick(&[request, request, reply, Kind::Pause]),
             trigger: Trigger::Data(self.index(self.sent)),
             after_ms: 0,
             lasts_ms,
+            end: End::Fixed,
             process: None,
             nodes: Vec::new(),
-            may_cost_ms: self.cost_ms(lasts_ms, ttl_ms),
+            may_cost_ms: self.limits.cost_ms(lasts_ms, ttl_ms),
         };
         if fault.kind == Kind::Pause || self.rng.percent(50) {
             return vec![fault];
@@ -185,9 +147,10 @@ impl Draw<'_> {
             trigger,
             after_ms: self.countdown_ms(at_ms),
             lasts_ms,
+            end: End::Fixed,
             process: self.rng.percent(25).then(|| self.rng.pick(&self.calm.restartable)),
             nodes: Vec::new(),
-            may_cost_ms: self.cost_ms(lasts_ms, ttl_ms),
+            may_cost_ms: self.limits.cost_ms(lasts_ms, ttl_ms),
         };
         if self.sent == 0 || self.rng.percent(50) {
             return fault;
@@ -204,18 +167,13 @@ impl Draw<'_> {
         }
     }
 
-    /// Messages can be as late as the fault is long. Then keys expire, and the work starts again.
-    fn cost_ms(&self, lasts_ms: u64, ttl_ms: u64) -> u64 {
-        let guard_ms = self.config.max_ttl().unwrap_or(0).unsigned_abs() / 1_000;
-        2 * lasts_ms + RECONNECT_MS + guard_ms + ttl_ms + self.calm.end_ms
-    }
-
     fn client_drift(&mut self) -> Fault {
         Fault {
             kind: Kind::ClientDrift { ppm: self.drift_ppm() },
             trigger: Trigger::Start(self.index(self.calm.processes)),
             after_ms: 0,
             lasts_ms: 0,
+            end: End::Fixed,
             process: None,
             nodes: Vec::new(),
             may_cost_ms: self.calm.end_ms,
@@ -223,12 +181,12 @@ impl Draw<'_> {
     }
 
     fn grant(&mut self) -> (Trigger, Moment) {
-        let number = self.index(self.grants.len());
-        self.grants[number]
+        let number = self.index(self.limits.grants.len());
+        self.limits.grants[number]
     }
 
     fn trigger(&mut self) -> (Trigger, Moment) {
-        if self.lock == Lock::Other || self.rng.percent(75) {
+        if self.limits.lock == Lock::Other || self.rng.percent(75) {
             self.grant()
         } else {
             let number = self.index(self.calm.requests.len());
@@ -237,7 +195,8 @@ impl Draw<'_> {
     }
 
     fn countdown_ms(&mut self, from_ms: u64) -> u64 {
-        let next_grant = self.grants.iter().map(|(_, it)| it).find(|grant| grant.at_ms > from_ms);
+        let next_grant =
+            self.limits.grants.iter().map(|(_, it)| it).find(|grant| grant.at_ms > from_ms);
         let gap_ms = next_grant.map_or(self.calm.end_ms, |grant| grant.at_ms) - from_ms;
         match self.rng.between(0, 4) {
             // For short work that is followed by a long rest.
@@ -254,12 +213,7 @@ impl Draw<'_> {
             3 => Kind::Isolation,
             4..=6 => Kind::Pause,
             7 | 8 => {
-                // Other clients of the nodes have no restart guard.
-                let may_lose_data = match self.calm.node_requests {
-                    0 => self.seeds.may_lose_data(self.config),
-                    _ => self.seeds.unguarded_data_loss,
-                };
-                let loses_data = self.rng.percent(50) && may_lose_data;
+                let loses_data = self.rng.percent(50) && self.limits.may_lose_data();
                 Kind::Restart { keeps_data: !loses_data }
             }
             9 if self.seeds.drift_ppm() > 0 => Kind::NodeDrift { ppm: self.drift_ppm() },

@@ -3,12 +3,13 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::SEED_VARIABLE;
 use super::difference::Difference;
 use super::fault::{DATA_SERVER, Injected, Seconds};
 use super::history::History;
+use super::pin::Pin;
 use super::tasks::{MAX_POLLS_PER_INSTANT, Owner};
 use super::texts::is_id;
+use super::variables::SEED_VARIABLE;
 use super::waits::Wait;
 
 const NO_SOCKETS: &str = "\nA seeded test has no sockets. For Redis, give your code the URL from `Process::redis_url` or a connection from `Process::redis`, with the feature `testing-data`.";
@@ -22,6 +23,11 @@ pub(super) enum Problem {
     Panic { place: String, message: String },
     #[error("{owner} returned an error: {message}")]
     Error { owner: Owner, message: String },
+    #[error(
+        "two holders: process {earlier} works on {resource} after a later holder, process {later}, has begun\n\
+         (`Process::work_step` needs a new name of the holder for each lease.)"
+    )]
+    TwoHolders { resource: String, earlier: usize, later: usize },
     #[error(
         "the test did not end\n{}\
          Look for a deadlock, abort tasks that run forever, or raise `Seeds::time_limit`.\n\
@@ -120,6 +126,9 @@ impl Problem {
                 words(message).eq(words(other))
             }
             (Problem::Endless(_), Problem::Endless(_)) => true,
+            (Problem::TwoHolders { resource, .. }, Problem::TwoHolders { resource: other, .. }) => {
+                words(resource).eq(words(other))
+            }
             (Problem::Deadlock(waits), Problem::Deadlock(others)) => {
                 waits.iter().all(|wait| others.iter().any(|other| other.key == wait.key))
             }
@@ -144,6 +153,9 @@ pub(super) enum Failure {
 #[derive(Debug)]
 pub(super) struct FailedRun {
     pub(super) seed: u64,
+    /// The number of the pin whose faults these are, counted from 1.
+    pub(super) from_pin: Option<usize>,
+    pub(super) pin: Option<Pin>,
     pub(super) problem: Problem,
     pub(super) at_ms: u64,
     pub(super) faults: Vec<Injected>,
@@ -176,7 +188,9 @@ impl fmt::Display for Failure {
 impl fmt::Display for FailedRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let FailedRun { seed, problem, at_ms, faults, injected, history, .. } = self;
-        writeln!(f, "Seed {seed} failed at {}: {problem}\n", Seconds(*at_ms))?;
+        let origin =
+            self.from_pin.map_or_else(|| format!("Seed {seed}"), |number| format!("Pin {number}"));
+        writeln!(f, "{origin} failed at {}: {problem}\n", Seconds(*at_ms))?;
         if faults.is_empty() {
             writeln!(f, "It fails without any fault.")?;
         } else if self.is_reduced {
@@ -184,7 +198,10 @@ impl fmt::Display for FailedRun {
         } else {
             writeln!(f, "Faults in this run:")?;
         }
-        faults.iter().try_for_each(|fault| writeln!(f, "  {fault}"))?;
+        for fault in faults {
+            writeln!(f, "  {fault}")?;
+            fault.aim().iter().try_for_each(|aim| writeln!(f, "    ({aim})"))?;
+        }
         writeln!(f, "{history}")?;
         match &self.difference {
             None => {}
@@ -198,6 +215,16 @@ impl fmt::Display for FailedRun {
                      differently when it was repeated.\n{difference}"
                 );
             }
+        }
+        if self.from_pin.is_some() {
+            return f.write_str("Pins are played before the seeds, so this test replays it.");
+        }
+        match &self.pin {
+            Some(pin) => writeln!(
+                f,
+                "To keep it in the test, add this to `Seeds::new(…)`:\n  .pin(\"{pin}\")"
+            )?,
+            None => writeln!(f, "It cannot be pinned: it needs the exact timing of this seed.")?,
         }
         f.write_str(&how_to_replay(*seed))
     }

@@ -1,8 +1,11 @@
 //! The faults of a seeded test, as they are planned and as they have happened.
 
 use std::fmt;
+use std::sync::Arc;
 
+use super::texts::shown;
 use crate::testing::Direction;
+use crate::testing::network::Route;
 
 /// Stands for the data server among the nodes of a fault.
 pub(super) const DATA_SERVER: usize = usize::MAX;
@@ -25,6 +28,8 @@ pub enum FaultKind {
     Drift,
     /// A [restartable process](super::Sim::restartable_process) is killed and started again.
     Kill,
+    /// A connection breaks, if [`Seeds::broken_connections`](super::Seeds::broken_connections) allows that.
+    BrokenConnection,
 }
 
 impl FaultKind {
@@ -37,6 +42,7 @@ impl FaultKind {
             FaultKind::Restart => "restarts",
             FaultKind::Drift => "drifts",
             FaultKind::Kill => "kills",
+            FaultKind::BrokenConnection => "broken connections",
         }
     }
 }
@@ -56,6 +62,30 @@ pub(super) enum Trigger {
     Data(usize),
     /// A process gives a key a TTL. The number counts how often that has happened.
     Ttl(usize),
+    /// A process or its client sends any request. The number is its place in
+    /// [`Outcome::sent`](super::run::Outcome::sent).
+    Sent(usize),
+}
+
+impl Trigger {
+    /// The number of a [`Trigger::Sent`].
+    pub(super) fn request(self) -> Option<usize> {
+        if let Trigger::Sent(number) = self { Some(number) } else { None }
+    }
+}
+
+/// What ends a fault before its length is over. The numbers are milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum End {
+    /// Nothing does.
+    Fixed,
+    /// It ends so long after another process has got the lock.
+    Granted(u64),
+    /// It ends so long before the lease expires that is in force when it begins.
+    BeforeExpiry(u64),
+    AfterExpiry(u64),
+    /// It ends so long after its process has sent its next request.
+    NextRequest(u64),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,8 +93,10 @@ pub(super) enum Kind {
     Delay {
         longest_ms: u64,
     },
-    /// The request of a [`Trigger::Data`] takes long, or its reply.
-    SlowData(Direction),
+    /// The request of the trigger takes long, or its reply.
+    Slow(Direction),
+    /// The connection breaks just before the request of the trigger runs, or just before its reply.
+    Break(Direction),
     /// Between one process and the nodes.
     Partition,
     /// Between all processes and the nodes.
@@ -87,18 +119,24 @@ pub(super) enum Kind {
 impl Kind {
     pub(super) fn class(self) -> FaultKind {
         match self {
-            Kind::Delay { .. } | Kind::SlowData(_) => FaultKind::Delay,
+            Kind::Delay { .. } | Kind::Slow(_) => FaultKind::Delay,
             Kind::Partition | Kind::Isolation => FaultKind::Partition,
             Kind::Pause => FaultKind::Pause,
             Kind::Restart { .. } => FaultKind::Restart,
             Kind::NodeDrift { .. } | Kind::ClientDrift { .. } => FaultKind::Drift,
             Kind::Kill => FaultKind::Kill,
+            Kind::Break(_) => FaultKind::BrokenConnection,
         }
     }
 
     /// Whether it happens to one process that is running.
     pub(super) fn needs_process(self) -> bool {
-        matches!(self, Kind::SlowData(_) | Kind::Partition | Kind::Pause | Kind::Kill)
+        self.hits_one_request() || matches!(self, Kind::Partition | Kind::Pause | Kind::Kill)
+    }
+
+    /// Whether it happens to the request of its trigger, and so has no countdown.
+    pub(super) fn hits_one_request(self) -> bool {
+        matches!(self, Kind::Slow(_) | Kind::Break(_))
     }
 }
 
@@ -108,8 +146,10 @@ pub(super) struct Fault {
     pub(super) trigger: Trigger,
     pub(super) after_ms: u64,
     pub(super) lasts_ms: u64,
+    pub(super) end: End,
     /// `None` for the process of the trigger.
     pub(super) process: Option<usize>,
+    /// Empty if it hits one request, unless that comes from Leasehold's client.
     pub(super) nodes: Vec<usize>,
     /// By how much it may lengthen the run of a correct test.
     pub(super) may_cost_ms: u64,
@@ -123,6 +163,18 @@ pub(super) struct Injected {
     pub(super) lasts_ms: u64,
     pub(super) process: usize,
     pub(super) nodes: Vec<usize>,
+    pub(super) trigger: Trigger,
+    pub(super) end: End,
+    /// False until the event that its end waits for has come.
+    pub(super) has_ended_as_aimed: bool,
+    /// The number of the last request of its process before it began, or else of any process.
+    pub(super) last_request: Option<usize>,
+    /// The name of that request, if it is from this process and this moment.
+    pub(super) request_name: Option<Arc<str>>,
+    /// The connections that it was aimed at. A random fault has none.
+    pub(super) route: Option<Route>,
+    /// How long the task that sent a slow request has waited until it ran again.
+    pub(super) waited_ms: Option<u64>,
 }
 
 impl Injected {
@@ -130,7 +182,11 @@ impl Injected {
     pub(super) fn conflicts_with(&self, later: &Injected) -> bool {
         let shares_node = self.nodes.iter().any(|node| later.nodes.contains(node));
         let has_same_target = match (self.kind, later.kind) {
-            (Kind::Pause, Kind::Pause) | (Kind::SlowData(_), Kind::SlowData(_)) => {
+            (Kind::Slow(_), Kind::Slow(_)) if later.route.is_some() => {
+                let ends_early = self.end != End::Fixed || later.end != End::Fixed;
+                self.kind == later.kind && self.route == later.route && ends_early
+            }
+            (Kind::Pause, Kind::Pause) | (Kind::Slow(_), Kind::Slow(_)) => {
                 self.process == later.process
             }
             (Kind::Partition, Kind::Partition) => self.process == later.process && shares_node,
@@ -142,6 +198,25 @@ impl Injected {
             _ => false,
         };
         has_same_target && later.at_ms <= self.at_ms + self.lasts_ms
+    }
+
+    /// The request that it has hit and the event that has ended it, if it has either.
+    pub(super) fn aim(&self) -> Option<String> {
+        let hit = self.request_name.as_ref().map(|name| match self.kind {
+            kind if kind.hits_one_request() => format!("the request is {}", shown(name)),
+            _ => format!("it has just sent {}", shown(name)),
+        });
+        let end = match self.end {
+            End::Fixed => None,
+            End::Granted(ms) => Some(format!("{ms} ms after another process has got the lock")),
+            End::BeforeExpiry(ms) => Some(format!("{ms} ms before the lease expires")),
+            End::NextRequest(ms) => Some(format!("{ms} ms after the next request of the process")),
+            End::AfterExpiry(ms) => Some(format!("{ms} ms after the lease has expired")),
+        };
+        let end =
+            end.filter(|_| self.has_ended_as_aimed).map(|end| format!("the fault ends {end}"));
+        let parts = Vec::from_iter(hit.into_iter().chain(end));
+        (!parts.is_empty()).then(|| parts.join("; "))
     }
 }
 
@@ -165,11 +240,18 @@ impl fmt::Display for Injected {
             Kind::Delay { longest_ms } => {
                 write!(f, "messages of {nodes} take up to {}, for {lasts}", Seconds(longest_ms))
             }
-            Kind::SlowData(Direction::Request) => {
+            Kind::Slow(Direction::Request) => {
                 write!(f, "a request of process {process} takes {lasts} to reach {nodes}")
             }
-            Kind::SlowData(Direction::Reply) => {
+            Kind::Slow(Direction::Reply) => {
                 write!(f, "a reply of {nodes} takes {lasts} to reach process {process}")
+            }
+            Kind::Break(direction) => {
+                let when = match direction {
+                    Direction::Request => "before a request has run",
+                    Direction::Reply => "between a request and its reply",
+                };
+                write!(f, "a connection of process {process} to {nodes} breaks {when}")
             }
             Kind::Partition => write!(f, "process {process} is cut off from {nodes} for {lasts}"),
             Kind::Isolation => write!(f, "all processes are cut off from {nodes} for {lasts}"),

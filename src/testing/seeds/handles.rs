@@ -3,7 +3,6 @@
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 #[cfg(feature = "testing-data")]
@@ -125,6 +124,14 @@ impl Sim {
         }
     }
 
+    /// Cancels the faults that have not begun, and waits until the others are over and what they have delayed has
+    /// arrived. Only clocks may still drift. After that, a test can demand progress.
+    ///
+    /// Keys that the faults have left behind stay until they expire, so allow for one more TTL.
+    pub async fn end_faults(&self) {
+        self.run.end_faults().await;
+    }
+
     /// Returns a random number that follows from the seed.
     ///
     /// # Panics
@@ -180,8 +187,18 @@ impl Process {
     /// Returns its client. If a task that is not of this process acquires a lock with it, the process
     /// is not paused any more.
     pub fn client(&self) -> &Client {
-        self.run.recorder.uses_client.store(true, Ordering::Relaxed);
+        self.run.recorder.keys().uses_client = true;
         &self.client
+    }
+
+    /// Marks a step of work on `resource`, and fails the test if a later holder has taken one. Call it
+    /// wherever the work relies on its lock.
+    ///
+    /// `holder` names one lease of this process, as its token does, and must be new for the next one. Holders
+    /// are in the order of their first steps. This is not for work that a [fencing token](crate::Lock::fenced)
+    /// protects, whose late steps do no harm.
+    pub fn work_step(&self, resource: &str, holder: impl fmt::Display) {
+        self.run.note_work(&self.instance, resource, holder.to_string());
     }
 
     /// Returns how often it has been killed and started again; see [`Sim::restartable_process`].
@@ -214,7 +231,8 @@ impl Process {
     /// which all processes share and which never loses data. Its messages meet the faults of the seed.
     ///
     /// As on a real connection, a request that has timed out may still run. The timeout is the default
-    /// of the crate `redis`; [`MultiplexedConnection::set_response_timeout`] changes it.
+    /// of the crate `redis`; [`MultiplexedConnection::set_response_timeout`] changes it. If the connection
+    /// [breaks](super::Seeds::broken_connections), call this again.
     ///
     /// Needs the feature `testing-data`.
     #[cfg(feature = "testing-data")]

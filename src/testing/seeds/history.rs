@@ -1,35 +1,21 @@
-//! The last events of a run, for the report of its failure.
+//! Records the events of a run. [`story`](super::story) makes the report of a failure from them.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
 
-use super::fault::{DATA_SERVER, Seconds};
+use super::inject::USUAL_ROUND_TRIP_MS;
 use super::keys::Keys;
-use super::texts::{commands, replies, shown};
+use super::story;
 use crate::Loss;
 use crate::key::Key;
 use crate::testing::network::{self, Traffic};
-use crate::testing::server::TtlEvent;
+use crate::testing::server::{KeyChange, KeyEvent};
 
-/// With its heading, the history has 20 lines.
-const MOST_EVENTS: usize = 19;
-
-/// So many events of locks stay, however many requests for data follow them.
-const LOCK_EVENTS_KEPT: usize = 8;
-
-/// So many of the first missing replies stay, and so many of the first late requests. They show how a
-/// fault began, and the retries of a service would push them out.
-const SYMPTOMS_KEPT: usize = 3;
-
-/// Without a fault, no reply comes later after its request: 2 ms each way, and a timer's rounding.
-const USUAL_ROUND_TRIP_MS: u64 = 5;
-
-/// The reply nil, in both versions of the protocol.
-const NIL: [&[u8]; 2] = [b"$-1\r\n", b"_\r\n"];
+/// A history of this length is cut down to [`EVENTS_AFTER_CUT`], in the way in which a report is.
+const MOST_EVENTS: usize = 8_192;
+const EVENTS_AFTER_CUT: usize = 512;
 
 /// Runs are compared step by step up to this number, and then only as a whole.
 const MOST_STEPS: usize = 10_000;
@@ -54,18 +40,25 @@ pub(super) enum Event {
     DropsWork(Key),
     Releases(Key, Release),
     HandsOver(Key),
-    /// A server has found that a key of the process has expired.
+    /// A key expires whose TTL the process has set.
     Expired {
-        key: String,
+        key: Vec<u8>,
         server: usize,
+    },
+    /// A holder takes its first step of work, or a stale one: a step after that of a later holder.
+    Works {
+        resource: String,
+        name: String,
+        is_stale: bool,
     },
     IsKilled,
     StartsAgain,
-    /// A request reaches the data server, which may be long after it was sent. A reply that follows
-    /// in the usual time is shown with it.
+    /// A request runs on a server, which may be long after it was sent. The reply is as the server
+    /// writes it, whether or not it arrives.
     Runs {
         request: Request,
         reply: Option<Vec<u8>>,
+        effects: Vec<Effect>,
     },
     /// The process goes on although a request has had no reply for unusually long.
     GoesOnWithout(Request),
@@ -75,42 +68,50 @@ pub(super) enum Event {
     },
     /// The data server sends something that answers no request, such as a published message.
     Message(Vec<u8>),
-}
-
-impl Event {
-    fn is_about_data(&self) -> bool {
-        matches!(
-            self,
-            Event::Runs { .. }
-                | Event::GoesOnWithout(_)
-                | Event::LateReply { .. }
-                | Event::Message(_)
-        )
-    }
+    /// A connection breaks, with the requests on it that have no reply.
+    LosesConnection(Option<Request>),
 }
 
 /// The commands that a process has sent to a server at once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Request {
-    server: usize,
+    pub(super) server: usize,
     number: u64,
-    sent_ms: u64,
-    bytes: Arc<[u8]>,
+    pub(super) sent_ms: u64,
+    pub(super) bytes: Arc<[u8]>,
 }
 
 impl Request {
-    fn shown(&self) -> String {
-        shown(&commands(&self.bytes)) + &on(self.server)
-    }
-
-    fn is_overdue(&self, at_ms: u64) -> bool {
+    pub(super) fn is_overdue(&self, at_ms: u64) -> bool {
         at_ms - self.sent_ms > USUAL_ROUND_TRIP_MS
     }
 }
 
-/// Names a node. The data server goes without saying.
-fn on(server: usize) -> String {
-    if server == DATA_SERVER { String::new() } else { format!(" on node {server}") }
+/// What a request has done to a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Effect {
+    pub(super) key: Vec<u8>,
+    pub(super) action: Action,
+    /// Who had stored the key, unless that was the sender before it sent this request.
+    pub(super) foreign: Option<Stored>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    Stores {
+        has_ttl: bool,
+    },
+    SetsTtl,
+    Deletes,
+    /// Any other change.
+    Writes,
+}
+
+/// Which process has stored a key, and when.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Stored {
+    pub(super) process: usize,
+    pub(super) at_ms: u64,
 }
 
 /// Something that a process has done, for the comparison of two runs.
@@ -122,78 +123,66 @@ pub(super) struct Step {
 }
 
 impl Step {
-    /// A request is given in full, and is not yet fit to be [shown].
+    /// A request is given in full, and is not yet fit to be [shown](super::texts::shown).
     pub(super) fn text(&self) -> String {
         let Event::Runs { request, .. } = &self.event else {
-            return describe(&self.event, self.at_ms);
+            return story::describe(&self.event, self.at_ms);
         };
-        format!("sends {}{}", commands(&request.bytes), on(request.server))
+        story::sends(request)
     }
 }
 
-/// The last events, each with its time in milliseconds and its process.
+/// An event, which may stand for later ones like it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Entry {
+    pub(super) at_ms: u64,
+    pub(super) process: usize,
+    pub(super) event: Event,
+    pub(super) repetitions: u64,
+    /// The time of the last repetition.
+    pub(super) until_ms: u64,
+}
+
+/// The events of a run, in the order of their times.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct History {
-    events: VecDeque<(u64, usize, Event)>,
-    /// Whether requests for data are missing between them.
-    has_gaps: bool,
+    pub(super) entries: Vec<Entry>,
+    /// Whether events are missing between them.
+    pub(super) has_gaps: bool,
+    /// The names of the keys that stand for a lock, without ids.
+    pub(super) leases: BTreeSet<String>,
+    /// When faults have hit a process, and which one.
+    pub(super) faults: Vec<(u64, usize)>,
 }
 
 impl History {
     fn add(&mut self, at_ms: u64, process: usize, event: Event) {
-        if self.events.len() == MOST_EVENTS {
-            let oldest = self.oldest_to_drop();
-            self.events.remove(oldest);
-            self.has_gaps |= oldest > 0;
-        }
-        self.events.push_back((at_ms, process, event));
+        self.entries.push(Entry { at_ms, process, event, repetitions: 0, until_ms: at_ms });
     }
 
-    fn oldest_to_drop(&self) -> usize {
-        let of_locks = self.events.iter().filter(|(.., it)| !it.is_about_data()).count();
-        let (mut missing_replies, mut late_requests) = (0, 0);
-        let may_go = |(at_ms, _, event): &(u64, usize, Event)| {
-            if matches!(event, Event::GoesOnWithout(_)) {
-                missing_replies += 1;
-                missing_replies > SYMPTOMS_KEPT
-            } else if matches!(event, Event::Runs { request, .. } if request.is_overdue(*at_ms)) {
-                late_requests += 1;
-                late_requests > SYMPTOMS_KEPT
-            } else {
-                event.is_about_data() || of_locks > LOCK_EVENTS_KEPT
-            }
+    /// A server notices an expiry only at its next request, so the event goes back to its true time. It never
+    /// passes a request of that server, which would have noticed it.
+    fn add_expiry(&mut self, at_ms: u64, process: usize, key: Vec<u8>, server: usize) {
+        let is_earlier = |entry: &Entry| {
+            entry.at_ms <= at_ms
+                || matches!(&entry.event, Event::Runs { request, .. } if request.server == server)
         };
-        self.oldest_repeated_poll().or_else(|| self.events.iter().position(may_go)).unwrap_or(0)
+        let place = self.entries.iter().rposition(is_earlier).map_or(0, |before| before + 1);
+        let at_ms = self.entries[..place].last().map_or(at_ms, |before| before.at_ms.max(at_ms));
+        self.add(at_ms, process, Event::Expired { key, server });
+        self.entries[place..].rotate_right(1);
     }
 
-    /// A punctual request that has got nil, if its process has later got nil again. The tries of a waiter would otherwise
-    /// push out all else.
-    fn oldest_repeated_poll(&self) -> Option<usize> {
-        let poller = |(at_ms, process, event): &(u64, usize, Event)| {
-            let is_poll = matches!(event, Event::Runs { request, reply: Some(reply) }
-                if !request.is_overdue(*at_ms) && NIL.contains(&reply.as_slice()));
-            is_poll.then_some(*process)
-        };
-        let pollers = self.events.iter().map(poller).enumerate();
-        let mut repeated = pollers.clone().filter(|(index, process)| {
-            process.is_some() && pollers.clone().skip(index + 1).any(|later| later.1 == *process)
-        });
-        repeated.next().map(|(index, _)| index)
-    }
-
-    fn add_reply(&mut self, at_ms: u64, process: usize, request: Request, reply: Vec<u8>) {
-        let events = self.events.iter_mut().rev();
-        for (.., event) in events.take_while(|(ran_ms, ..)| at_ms - ran_ms <= USUAL_ROUND_TRIP_MS) {
-            if let Event::Runs { request: run, reply: place } = event
-                && *run == request
-            {
-                *place = Some(reply);
-                return;
-            }
+    /// Adds the reply to a request that has just run. One that blocks gets its reply later.
+    fn add_reply(&mut self, now_ms: u64, server: usize, number: u64, bytes: &[u8]) -> bool {
+        if let Some(Entry { at_ms, event: Event::Runs { request, reply, .. }, .. }) =
+            self.entries.last_mut()
+            && (*at_ms, request.server, request.number) == (now_ms, server, number)
+        {
+            reply.get_or_insert_default().extend_from_slice(bytes);
+            return true;
         }
-        if request.is_overdue(at_ms) {
-            self.add(at_ms, process, Event::LateReply { request, reply });
-        }
+        false
     }
 }
 
@@ -204,6 +193,9 @@ struct Unanswered {
     request: Request,
     /// Whether the history need not say again that the process goes on without the reply.
     is_reported: bool,
+    has_arrived: bool,
+    /// When the server has run and answered it.
+    answered_ms: Option<u64>,
 }
 
 #[derive(Default)]
@@ -212,6 +204,8 @@ struct Recorded {
     steps: Vec<Step>,
     /// By the server and the number of the request.
     unanswered: BTreeMap<(usize, u64), Unanswered>,
+    /// By server, database and key.
+    stored: BTreeMap<(usize, u8, Vec<u8>), Stored>,
 }
 
 impl Recorded {
@@ -239,18 +233,55 @@ impl Recorded {
 
     /// Takes the requests on a connection up to the one with the number `last`, as one request. Those
     /// behind a blocking command are answered together with it.
-    fn take_answered(&mut self, server: usize, connection: u64, last: u64) -> Option<Request> {
-        let mut answered: Option<Request> = None;
-        self.unanswered.retain(|&(to, number), open| {
-            let is_answered = to == server && open.connection == connection && number <= last;
-            match &mut answered {
-                _ if !is_answered => {}
-                None => answered = Some(open.request.clone()),
-                Some(all) => all.bytes = [&*all.bytes, &*open.request.bytes].concat().into(),
+    fn take_answered(&mut self, server: usize, connection: u64, last: u64) -> Option<Unanswered> {
+        let on_server = self.unanswered.range((server, 0)..=(server, last));
+        let on_connection = on_server.filter(|(_, open)| open.connection == connection);
+        let numbers = Vec::from_iter(on_connection.map(|(number, _)| *number));
+        numbers.iter().filter_map(|number| self.unanswered.remove(number)).reduce(
+            |mut all, open| {
+                all.request.bytes = [&*all.request.bytes, &*open.request.bytes].concat().into();
+                all
+            },
+        )
+    }
+
+    /// Follows who has stored a key, and adds a change of it to the effects of a request. `request` is `None` if
+    /// it is from the test.
+    fn note_change(
+        &mut self,
+        now_ms: u64,
+        request: Option<(usize, &Request)>,
+        (server, event): (usize, &KeyEvent),
+        effects: &mut Vec<Effect>,
+    ) {
+        let last = effects.iter_mut().rfind(|effect| effect.key == event.key);
+        let action = match (event.change, last) {
+            (KeyChange::Ttl(_), Some(Effect { action: Action::Stores { has_ttl }, .. })) => {
+                return *has_ttl = true;
             }
-            !is_answered
-        });
-        answered
+            (KeyChange::Written | KeyChange::Persisted, Some(_)) => return,
+            (KeyChange::Written | KeyChange::Persisted, None) => Action::Writes,
+            (KeyChange::Ttl(_), _) => Action::SetsTtl,
+            (KeyChange::Stored, _) => Action::Stores { has_ttl: false },
+            (KeyChange::Deleted | KeyChange::Expired(_), _) => Action::Deletes,
+        };
+        let place = (server, event.database, event.key.clone());
+        let before = match (action, request) {
+            (Action::Stores { .. }, Some((process, _))) => {
+                self.stored.insert(place, Stored { process, at_ms: now_ms })
+            }
+            (Action::Stores { .. } | Action::Deletes, _) => self.stored.remove(&place),
+            (Action::SetsTtl | Action::Writes, _) => self.stored.get(&place).copied(),
+        };
+        if let Some((process, request)) = request
+            && !matches!(event.change, KeyChange::Expired(_))
+        {
+            // A late request can meet a later lease of its own process.
+            let is_later =
+                |it: &Stored| it.at_ms > request.sent_ms + USUAL_ROUND_TRIP_MS && it.at_ms < now_ms;
+            let foreign = before.filter(|it| it.process != process || is_later(it));
+            effects.push(Effect { key: event.key.clone(), action, foreign });
+        }
     }
 }
 
@@ -260,18 +291,11 @@ pub(super) struct Recorder {
     started: Instant,
     recorded: Mutex<Recorded>,
     keys: Mutex<Keys>,
-    /// Whether `Process::client` was called. Keys with a TTL are then no leases.
-    pub(super) uses_client: AtomicBool,
 }
 
 impl Recorder {
     pub(super) fn new(started: Instant) -> Recorder {
-        Recorder {
-            started,
-            recorded: Mutex::default(),
-            keys: Mutex::default(),
-            uses_client: AtomicBool::new(false),
-        }
+        Recorder { started, recorded: Mutex::default(), keys: Mutex::default() }
     }
 
     pub(super) fn keys(&self) -> MutexGuard<'_, Keys> {
@@ -290,12 +314,29 @@ impl Recorder {
         (network::now() - self.started).as_millis() as u64
     }
 
-    pub(super) fn history(&self) -> History {
-        self.lock().history.clone()
+    /// A fault begins that hits one process.
+    pub(super) fn record_fault(&self, process: usize) {
+        self.lock().history.faults.push((self.now_ms(), process));
+    }
+
+    /// Takes the events so far.
+    pub(super) fn take_history(&self) -> History {
+        let leases = self.keys().leases();
+        History { leases, ..std::mem::take(&mut self.lock().history) }
+    }
+
+    /// Returns the record, with room for more events.
+    fn lock_to_add(&self) -> MutexGuard<'_, Recorded> {
+        let mut recorded = self.lock();
+        if recorded.history.entries.len() >= MOST_EVENTS {
+            recorded.history.leases = self.keys().leases();
+            recorded.history = story::cut(&recorded.history, EVENTS_AFTER_CUT);
+        }
+        recorded
     }
 
     pub(super) fn record(&self, process: usize, event: Event) {
-        let (mut recorded, now_ms) = (self.lock(), self.now_ms());
+        let (mut recorded, now_ms) = (self.lock_to_add(), self.now_ms());
         if matches!(event, Event::DropsWork(_) | Event::Loses(..) | Event::IsKilled) {
             recorded.excuse_missing_replies(process);
         } else if matches!(event, Event::Asks(_) | Event::Releases(..)) {
@@ -305,11 +346,38 @@ impl Recorder {
         recorded.history.add(now_ms, process, event);
     }
 
-    pub(super) fn record_ttl(&self, process: Option<usize>, server: usize, event: &TtlEvent) {
-        let owner = self.keys().note(self.now_ms(), process, server, event);
-        if let Some(owner) = owner.filter(|_| !self.uses_client.load(Ordering::Relaxed)) {
-            let key = shown(&String::from_utf8_lossy(&event.key));
-            self.record(owner, Event::Expired { key, server });
+    /// A request of a process, or else of the test, has run.
+    pub(super) fn record_run(
+        &self,
+        process: Option<usize>,
+        server: usize,
+        number: u64,
+        events: &[KeyEvent],
+    ) {
+        let (mut recorded, now_ms) = (self.lock_to_add(), self.now_ms());
+        let open = recorded.unanswered.get_mut(&(server, number));
+        // A request that blocks runs again when its timeout ends. That is news only if it changes a key.
+        let was_blocked = open.as_ref().is_some_and(|open| open.has_arrived);
+        let request = open.map(|open| {
+            open.has_arrived = true;
+            open.request.clone()
+        });
+        let mut effects = Vec::new();
+        for event in events {
+            let mut keys = self.keys();
+            let owner = keys.note(now_ms, process, server, event).filter(|_| !keys.uses_client);
+            if let (Some(owner), KeyChange::Expired(ago_ms)) = (owner, event.change) {
+                // A key stays until the millisecond of its expiry is over.
+                let at_ms = (now_ms + 1).saturating_sub(ago_ms.unsigned_abs()).min(now_ms);
+                recorded.history.add_expiry(at_ms, owner, event.key.clone(), server);
+            }
+            let sender = process.zip(request.as_ref());
+            recorded.note_change(now_ms, sender, (server, event), &mut effects);
+        }
+        if let Some((process, request)) = process.zip(request)
+            && (!was_blocked || !effects.is_empty())
+        {
+            recorded.history.add(now_ms, process, Event::Runs { request, reply: None, effects });
         }
     }
 
@@ -330,92 +398,47 @@ impl Recorder {
             Traffic::Sent { number, bytes } => {
                 recorded.note_missing_replies(now_ms, process);
                 let request = Request { server, number, sent_ms: now_ms, bytes: bytes.into() };
-                recorded.add_step(
-                    now_ms,
+                let event =
+                    Event::Runs { request: request.clone(), reply: None, effects: Vec::new() };
+                recorded.add_step(now_ms, process, event);
+                let open = Unanswered {
                     process,
-                    Event::Runs { request: request.clone(), reply: None },
-                );
-                let open = Unanswered { process, connection, request, is_reported: false };
+                    connection,
+                    request,
+                    is_reported: false,
+                    has_arrived: false,
+                    answered_ms: None,
+                };
                 recorded.unanswered.insert((server, number), open);
             }
-            Traffic::Arrived { number } => {
-                if let Some(Unanswered { request, .. }) = recorded.unanswered.get(&(server, number))
+            Traffic::Written { after, bytes } => {
+                if recorded.history.add_reply(now_ms, server, after, bytes)
+                    && let Some(open) = recorded.unanswered.get_mut(&(server, after))
                 {
-                    let event = Event::Runs { request: request.clone(), reply: None };
-                    recorded.history.add(now_ms, process, event);
+                    open.answered_ms = Some(now_ms);
                 }
             }
-            Traffic::Read { after, bytes } => {
-                match recorded.take_answered(server, connection, after) {
-                    Some(request) => recorded.history.add_reply(now_ms, process, request, bytes),
-                    None => recorded.history.add(now_ms, process, Event::Message(bytes)),
+            Traffic::Read { after, bytes } => match recorded
+                .take_answered(server, connection, after)
+            {
+                None => recorded.history.add(now_ms, process, Event::Message(bytes)),
+                Some(Unanswered { request, answered_ms, .. }) => {
+                    let is_shown = answered_ms.is_some_and(|ms| now_ms - ms <= USUAL_ROUND_TRIP_MS);
+                    if !is_shown {
+                        recorded.history.add(
+                            now_ms,
+                            process,
+                            Event::LateReply { request, reply: bytes },
+                        );
+                    }
                 }
+            },
+            Traffic::Broken => {
+                let lost = recorded.take_answered(server, connection, u64::MAX);
+                let event = Event::LosesConnection(lost.map(|open| open.request));
+                recorded.history.add(now_ms, process, event);
             }
-            Traffic::Unsupported(_) | Traffic::Ttl { .. } => {}
+            Traffic::Unsupported(_) | Traffic::Ran { .. } => {}
         }
-    }
-}
-
-impl fmt::Display for History {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.events.is_empty() {
-            return Ok(());
-        }
-        let gaps = if self.has_gaps { ", without some requests for data" } else { "" };
-        writeln!(f, "\nThe last events{gaps}:")?;
-        self.events.iter().try_for_each(|(at_ms, process, event)| {
-            writeln!(f, "  at {}: process {process} {}", Seconds(*at_ms), describe(event, *at_ms))
-        })
-    }
-}
-
-fn describe(event: &Event, at_ms: u64) -> String {
-    let name = |key: &Key| shown(key.display_name());
-    let waited = |request: &Request| Seconds(at_ms - request.sent_ms);
-    match event {
-        Event::Asks(key) => format!("asks for the lock {}", name(key)),
-        Event::Gets(key) => format!("gets the lock {}", name(key)),
-        Event::GivesUp(key) => format!("gives up on the lock {}", name(key)),
-        Event::Loses(key, loss) => format!("LOSES the lock {}: {loss}", name(key)),
-        Event::DropsWork(key) => {
-            format!("DROPS its work, because the lock {} is about to expire", name(key))
-        }
-        Event::Releases(key, why) => {
-            let why = match why {
-                Release::WorkEnded => "its work has returned",
-                Release::WorkDropped => "its work was dropped",
-                Release::Called => "it has called `release`",
-                Release::GuardDropped => "its guard, or the future of `with_lock`, was dropped",
-                Release::ClientClosed => "its client was closed",
-            };
-            format!("releases the lock {}: {why}", name(key))
-        }
-        Event::HandsOver(key) => format!("hands over the lock {}", name(key)),
-        Event::Expired { key, server } => {
-            format!("had set the TTL of {key}, which has EXPIRED by now{}", on(*server))
-        }
-        Event::IsKilled => "IS KILLED".to_owned(),
-        Event::StartsAgain => "starts again".to_owned(),
-        Event::Runs { request, reply } => {
-            let runs = format!("runs {}", request.shown());
-            let reply = reply.as_ref().map(|it| format!(" -> {}", replies(it))).unwrap_or_default();
-            if request.is_overdue(at_ms) {
-                format!("{runs}, LATE: it was sent at {}{reply}", Seconds(request.sent_ms))
-            } else {
-                runs + &reply
-            }
-        }
-        Event::GoesOnWithout(request) => format!(
-            "goes on with NO REPLY after {} (a timeout?) to {}",
-            waited(request),
-            request.shown()
-        ),
-        Event::LateReply { request, reply } => format!(
-            "gets a reply after {}: {} -> {}",
-            waited(request),
-            request.shown(),
-            replies(reply)
-        ),
-        Event::Message(bytes) => format!("gets the message {}", replies(bytes)),
     }
 }

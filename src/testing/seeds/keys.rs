@@ -1,13 +1,14 @@
 //! The keys that processes store with a TTL. They stand for the leases of a lock that is not Leasehold's.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::oneshot;
 
 use super::fault::Trigger;
 use super::observer::Moment;
 use super::texts::without_ids;
-use crate::testing::server::{TtlChange, TtlEvent};
+use crate::testing::server::{KeyChange, KeyEvent};
 
 /// What became of the keys whose names differ only in their ids, on all servers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,6 +28,17 @@ pub(super) struct Keys {
     live: BTreeMap<(usize, u8, Vec<u8>), (usize, Moment)>,
     /// The last key of each process that has expired.
     expired: BTreeMap<usize, Moment>,
+    /// Whether `Process::client` was called. Keys with a TTL are then no leases.
+    pub(super) uses_client: bool,
+    awaited: Vec<AwaitedGrant>,
+}
+
+/// A fault of `process` ends when another process gets one of its locks.
+struct AwaitedGrant {
+    process: usize,
+    /// The keys that it has held since the fault began. While there are none, any key counts.
+    keys: BTreeSet<Vec<u8>>,
+    granted: oneshot::Sender<()>,
 }
 
 impl Keys {
@@ -37,13 +49,16 @@ impl Keys {
         at_ms: u64,
         process: Option<usize>,
         server: usize,
-        event: &TtlEvent,
+        event: &KeyEvent,
     ) -> Option<usize> {
+        if matches!(event.change, KeyChange::Stored | KeyChange::Written) {
+            return None;
+        }
         let place = (server, event.database, event.key.clone());
         let before = self.live.remove(&place);
         let name = || without_ids(&String::from_utf8_lossy(&event.key));
         match event.change {
-            TtlChange::Set(ttl_ms) => {
+            KeyChange::Ttl(ttl_ms) => {
                 let (process, moment) = (process?, Moment { at_ms, ttl_ms: ttl_ms.max(1) as u64 });
                 if let Some(triggers) = &self.triggers {
                     let _ = triggers.send((Trigger::Ttl(self.moments.len()), process));
@@ -51,16 +66,64 @@ impl Keys {
                 self.moments.push(moment);
                 self.live.insert(place, (process, moment));
                 self.counts.entry(name()).or_default().stored += u64::from(before.is_none());
+                if !self.uses_client && before.is_none_or(|(owner, _)| owner != process) {
+                    self.note_grant(process, &event.key);
+                }
                 None
             }
-            TtlChange::Removed => None,
-            TtlChange::Expired => {
+            KeyChange::Expired(_) => {
                 let (owner, moment) = before?;
                 self.counts.entry(name()).or_default().expired += 1;
                 self.expired.insert(owner, moment);
                 Some(owner)
             }
+            KeyChange::Stored | KeyChange::Written | KeyChange::Persisted | KeyChange::Deleted => {
+                None
+            }
         }
+    }
+
+    /// The names of the keys that stand for a lock, without ids.
+    pub(super) fn leases(&self) -> BTreeSet<String> {
+        self.counts.keys().filter(|_| !self.uses_client).cloned().collect()
+    }
+
+    /// Ends when another process gets a lock of `process`. `held` are those that it has from Leasehold's client.
+    pub(super) fn next_grant_to_another(
+        &mut self,
+        process: usize,
+        mut held: BTreeSet<Vec<u8>>,
+    ) -> oneshot::Receiver<()> {
+        if !self.uses_client {
+            let own = self.live.iter().filter(|(_, (owner, _))| *owner == process);
+            held.extend(own.map(|((.., key), _)| key.clone()));
+        }
+        let (granted, receiver) = oneshot::channel();
+        self.awaited.push(AwaitedGrant { process, keys: held, granted });
+        receiver
+    }
+
+    pub(super) fn note_grant(&mut self, holder: usize, key: &[u8]) {
+        let is_over = |awaited: &mut AwaitedGrant| {
+            if awaited.process == holder {
+                awaited.keys.insert(key.to_vec());
+                return false;
+            }
+            awaited.keys.is_empty() || awaited.keys.contains(key)
+        };
+        for awaited in self.awaited.extract_if(.., is_over) {
+            let _ = awaited.granted.send(());
+        }
+    }
+
+    /// The time until `key` expires if it has a TTL, or else the first key of `process`.
+    pub(super) fn left_ms(&self, now_ms: u64, process: usize, key: Option<&[u8]>) -> Option<u64> {
+        let leases = self.live.iter().filter_map(|((.., name), (owner, moment))| {
+            let left_ms = (moment.at_ms + moment.ttl_ms).checked_sub(now_ms)?;
+            let is_other_key = key != Some(name);
+            (!is_other_key || *owner == process).then_some((is_other_key, left_ms))
+        });
+        leases.min().map(|(_, left_ms)| left_ms)
     }
 
     /// As [`Locks::harmless_pause_ms`](super::observer::Locks::harmless_pause_ms), if each key is a lease.

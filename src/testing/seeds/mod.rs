@@ -1,10 +1,14 @@
 //! Runs a user's test for many seeds.
 //!
-//! Each seed runs twice. The first run has no faults, and shows when the test requests and gets locks.
-//! The faults of the second run are tied to these moments, so they fit a test of any length.
+//! The first run of a seed has no faults, and shows what the test requests and when it gets locks. The second
+//! has random faults, which are tied to these moments and so fit a test of any length. Further runs have faults
+//! that are aimed at one request each.
 //!
-//! Read `search` (all seeds), `run` (one run), `draw` (which faults) and `inject` (their effect) first.
+//! Read `search` (all seeds), `run` (one run), `draw` and `aim` (which faults) and `inject` (their effect) first.
+//! A failure goes through `reduce`, and is reported with its `story` and its `pin`.
 
+mod aim;
+mod aimed_coverage;
 mod clocks;
 #[cfg(feature = "testing-data")]
 mod connection;
@@ -12,29 +16,38 @@ mod coverage;
 mod data;
 mod difference;
 mod draw;
+mod ends;
 mod failure;
 mod fault;
 mod handles;
 mod history;
 mod inject;
 mod keys;
+mod limits;
 #[cfg(all(unix, feature = "testing-data"))]
 mod node_urls;
 mod observer;
+mod pin;
+mod pin_text;
 mod processes;
+mod reduce;
+mod requests;
 mod run;
 mod search;
 mod settings;
 #[cfg(all(unix, feature = "testing-data"))]
 mod sockets;
+mod story;
+mod table;
 mod tasks;
 #[cfg(test)]
 mod tests;
 mod texts;
+mod variables;
 mod waits;
 mod watchdog;
+mod work;
 
-use std::ffi::OsStr;
 use std::io::Write as _;
 use std::sync::Once;
 
@@ -47,9 +60,7 @@ pub(crate) use observer::{Observer, Watcher};
 pub(crate) use run::refuses_real_client;
 use search::Search;
 pub use settings::Seeds;
-
-/// Not `LEASEHOLD_SEED`: `leasehold fake` sets that for its command, which may be `cargo test`.
-const SEED_VARIABLE: &str = "LEASEHOLD_TEST_SEED";
+use variables::Variables;
 
 const REAL_CLOCK: &str = "note: the wall clock was real, so nothing became due by `SystemTime`; \
     on Linux with glibc, `leasehold::testing::seed_clocks_and_randomness!();` makes it virtual\n";
@@ -59,14 +70,15 @@ pub type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 /// Runs `test` for each seed, with real clients on simulated nodes, in virtual time and under faults:
 /// delays, partitions, paused processes, restarts, clock drift, and kills of
-/// [restartable processes](Sim::restartable_process). Prints and returns what it covered.
+/// [restartable processes](Sim::restartable_process). Each seed has a run with random faults, and runs with
+/// faults that are aimed at its requests. Prints and returns what it covered.
 /// What it has not tested, such as the loss of a lease, is printed even if the test runner captures output.
 ///
 /// The lock is that of [`Process::client`], or any other one that stores keys with a TTL on the simulated servers.
 ///
 /// `test` is called several times for each seed, and must create all its state anew. If the environment
-/// variable `LEASEHOLD_TEST_SEED` is set, only that seed runs. The manual describes the faults, and what
-/// makes a test deterministic: `docs/seeds.md`.
+/// variable `LEASEHOLD_TEST_SEED` is set, only that seed runs, and `LEASEHOLD_TEST_SEEDS=A..B` replaces the range.
+/// The manual describes the faults, and what makes a test deterministic: `docs/seeds.md`.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -95,7 +107,8 @@ pub type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 ///
 /// # Panics
 /// If the test or one of its tasks panics, returns an error or does not end. The message has the seed,
-/// the faults that the failure needs, and the last events. It also panics if the settings or the variable are invalid, or
+/// the faults that the failure needs, the last events, and a line that [pins](Seeds::pin) the failure.
+/// It also panics if the settings or the variables are invalid, or
 /// if nothing was tested, as when no lock was acquired or the data server lacks a command.
 #[track_caller]
 #[expect(clippy::panic, reason = "a result could be ignored, and the test would pass")]
@@ -105,8 +118,8 @@ where
     F: Fn(Sim) -> R + Send + 'static,
     R: Future<Output = TestResult>,
 {
-    let variable = std::env::var_os(SEED_VARIABLE);
-    let coverage = match check(seeds, variable.as_deref(), test) {
+    let variables = Variables::read();
+    let coverage = match check(seeds, Some(&variables), test) {
         Ok(coverage) => coverage,
         Err(failure) => panic!("{failure}"),
     };
@@ -124,32 +137,26 @@ where
         static NOTED: Once = Once::new();
         NOTED.call_once(|| notes += REAL_CLOCK);
     }
-    if variable.is_some() {
-        notes += &format!(
-            "note: {SEED_VARIABLE} is set, so only one seed ran; to confirm a fix, run them all\n"
-        );
-    }
+    notes.extend(variables.note());
     let _ = std::io::stderr().write_all(notes.as_bytes());
     println!("{coverage}");
     coverage
 }
 
-fn check<F, R>(seeds: Seeds, variable: Option<&OsStr>, test: F) -> Result<Coverage, Failure>
+fn check<F, R>(seeds: Seeds, variables: Option<&Variables>, test: F) -> Result<Coverage, Failure>
 where
     F: Fn(Sim) -> R + Send + 'static,
     R: Future<Output = TestResult>,
 {
     let config = seeds.validate()?;
-    let replayed = variable.map(parse_seed).transpose()?;
+    let mut pins = seeds.parse_pins()?;
+    let range = variables.map(Variables::range).transpose()?.flatten();
+    let range = range.unwrap_or(seeds.range.start..=seeds.range.end - 1);
+    let is_replay = variables.is_some_and(Variables::is_replay);
+    if is_replay {
+        pins.clear();
+    }
     watchdog::supervise(seeds.blocking_limit, move |progress| {
-        Search::new(seeds, config, progress, test).check(replayed)
-    })
-}
-
-fn parse_seed(text: &OsStr) -> Result<u64, Failure> {
-    text.to_str().and_then(|text| text.parse().ok()).ok_or_else(|| {
-        Failure::NotTested(format!(
-            "{SEED_VARIABLE} is {text:?}, but a seed is a whole number such as 17; correct or unset it"
-        ))
+        Search::new(seeds, config, progress, test).check(&pins, range, is_replay)
     })
 }

@@ -29,7 +29,7 @@ impl Run {
                 Some(&(process, node)) => report(Some(process), node, link, traffic),
                 // Leasehold's client reports for itself, but its request may find that a key has expired.
                 None => {
-                    if let Traffic::Ttl { node, .. } = traffic {
+                    if let Traffic::Ran { node, .. } = traffic {
                         report(None, node, link, traffic);
                     }
                 }

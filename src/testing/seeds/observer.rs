@@ -1,16 +1,17 @@
 //! Follows the requests and leases of all processes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 
 use super::fault::Trigger;
 use super::history::{Event, Release};
 use super::processes::Instance;
+use super::requests::name_of_commands;
 use super::run::Run;
 use super::waits::{Blocked, Caller, Wait, Waiting, cycle};
 use crate::clock::Clock;
 use crate::key::Key;
-use crate::protocol::Span;
+use crate::protocol::{Commands, Span};
 use crate::task::lease_table::LeaseStatus;
 use crate::task::publisher::{Publisher, Subscriber};
 use crate::{Lease, Loss};
@@ -109,6 +110,8 @@ impl Request<'_> {
             ttl_ms,
             caller,
         };
+        key.names()
+            .for_each(|name| run.recorder.keys().note_grant(instance.process, name.as_bytes()));
         let trigger = Trigger::Grant(locks.grants.len());
         locks.grants.push(Moment { at_ms: run.now_ms(), ttl_ms });
         let earlier = locks.latest.insert((instance.process, key), view);
@@ -132,6 +135,15 @@ impl Watcher {
     /// The first reason counts: `with_lock` calls `release` after it has given its own.
     pub(crate) fn note_release(&self, why: Release) {
         self.release.get_or_init(|| why);
+    }
+
+    /// The client is about to send these commands to the nodes.
+    pub(crate) fn sends(&self, commands: Commands) {
+        if let Some(run) = self.run.upgrade()
+            && let Some(name) = name_of_commands(commands, &self.key)
+        {
+            run.note_request_of_client(self.process, name);
+        }
     }
 
     pub(crate) fn changed(&self, before: LeaseStatus, after: LeaseStatus) {
@@ -192,6 +204,20 @@ impl Locks {
         });
     }
 
+    fn held_by(&self, process: usize) -> impl Iterator<Item = (&Key, u64)> {
+        let own = self.latest.iter().filter(move |((holder, _), _)| *holder == process);
+        own.filter_map(|((_, key), lease)| Some((key, lease.left_ms()?)))
+    }
+
+    pub(super) fn names_held_by(&self, process: usize) -> BTreeSet<Vec<u8>> {
+        self.held_by(process).flat_map(|(key, _)| key.names()).map(Vec::from).collect()
+    }
+
+    /// The time until the first lease of a process ends, unless it is renewed.
+    pub(super) fn left_ms(&self, process: usize) -> Option<u64> {
+        self.held_by(process).map(|(_, left_ms)| left_ms).min()
+    }
+
     fn blocked(&self) -> Vec<Blocked<'_>> {
         let held = self.latest.iter().filter(|(_, lease)| lease.status().valid_until().is_some());
         let held: Vec<_> = held.map(|((_, key), lease)| (key, lease.caller)).collect();
@@ -247,7 +273,11 @@ impl LeaseView {
             // A write may still be under way.
             return Some(0);
         }
-        let remaining = self.clock.remaining(self.status().valid_until()?);
-        Some((remaining.as_millis() as u64).saturating_sub(self.ttl_ms / 3))
+        Some(self.left_ms()?.saturating_sub(self.ttl_ms / 3))
+    }
+
+    /// `None` if it is not held.
+    fn left_ms(&self) -> Option<u64> {
+        Some(self.clock.remaining(self.status().valid_until()?).as_millis() as u64)
     }
 }

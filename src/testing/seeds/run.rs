@@ -17,9 +17,11 @@ use super::history::{History, Recorder, Step};
 use super::keys::KeyCount;
 use super::observer::{Locks, Moment};
 use super::processes::ProcessState;
+use super::requests::{Names, Sent};
 use super::search::Search;
 use super::tasks::{Owner, Tasks};
 use super::watchdog::Progress;
+use super::work::{Work, WorkCount};
 use super::{Seeds, Sim, TestResult, clocks};
 use crate::testing::injector::Injector;
 use crate::testing::rng::Rng;
@@ -46,6 +48,9 @@ pub(super) struct Outcome {
     pub(super) grants: Vec<Moment>,
     pub(super) lost_leases: u64,
     pub(super) injected: Vec<Injected>,
+    /// The requests of processes and their clients, as long as faults could begin.
+    pub(super) sent: Vec<Sent>,
+    pub(super) work: WorkCount,
     /// Of processes, and not of the test itself.
     pub(super) data_requests: usize,
     /// Through the URLs of nodes.
@@ -86,6 +91,8 @@ pub(super) struct Run {
     pub(super) recorder: Arc<Recorder>,
     pub(super) progress: Arc<Progress>,
     pub(super) task_ended: Notify,
+    pub(super) fault_shortened: Notify,
+    pub(super) request_sent: Notify,
     pub(super) failed: Arc<Notify>,
     started: Instant,
     state: Mutex<State>,
@@ -96,6 +103,11 @@ pub(super) struct State {
     pub(super) tasks: Tasks,
     pub(super) locks: Locks,
     pub(super) injected: Vec<Injected>,
+    /// Whether the test has called `Sim::end_faults`.
+    pub(super) are_faults_over: bool,
+    pub(super) sent: Vec<Sent>,
+    pub(super) names: Names,
+    pub(super) work: Work,
     pub(super) data_requests: usize,
     pub(super) node_requests: usize,
     pub(super) has_url: bool,
@@ -178,6 +190,8 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
             recorder,
             progress: Arc::clone(&self.progress),
             task_ended: Notify::new(),
+            fault_shortened: Notify::new(),
+            request_sent: Notify::new(),
             failed: Arc::default(),
             started: network::now(),
             state: Mutex::new(State {
@@ -185,6 +199,10 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
                 tasks: Tasks::default(),
                 locks: Locks::default(),
                 injected: Vec::new(),
+                are_faults_over: false,
+                sent: Vec::new(),
+                names: Names::default(),
+                work: Work::default(),
                 data_requests: 0,
                 node_requests: 0,
                 has_url: false,
@@ -259,8 +277,8 @@ impl Run {
         let unsupported = self.unsupported.get().cloned();
         let unsupported =
             unsupported.map(|(server, missing)| Problem::Unsupported { server, missing });
+        let history = self.recorder.take_history();
         let keys = std::mem::take(&mut *self.recorder.keys());
-        let history = self.recorder.history();
         let state = self.state();
         let restartable = state.processes.iter().filter(|process| process.is_restartable);
         Outcome {
@@ -272,11 +290,13 @@ impl Run {
             grants: state.locks.grants.clone(),
             lost_leases: state.locks.lost(),
             injected: state.injected.clone(),
+            sent: state.sent.clone(),
+            work: state.work.count,
             data_requests: state.data_requests,
             node_requests: state.node_requests,
             ttls: keys.moments,
             keys: keys.counts,
-            uses_client: self.recorder.uses_client.load(Ordering::Relaxed),
+            uses_client: keys.uses_client,
             lock: self.lock,
             has_seeded_clocks: self.has_seeded_clocks,
             has_data_server: data_digest.is_some(),

@@ -1,12 +1,16 @@
-//! Runs seeds until one fails, and reduces its faults.
+//! Plays the pins, and then runs seeds until one fails.
 
 use std::cell::Cell;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use super::difference::Difference;
 use super::draw::Lock;
 use super::failure::{FailedRun, Failure, Problem};
 use super::fault::Fault;
+use super::limits::Limits;
+use super::pin::{Pin, PinResult};
+use super::requests::RequestKind;
 use super::run::Outcome;
 use super::watchdog::Progress;
 use super::{Coverage, Seeds, Sim, TestResult, clocks, draw};
@@ -26,6 +30,8 @@ pub(super) struct Search<F> {
     pub(super) test: Mutex<F>,
     pub(super) has_seeded_clocks: bool,
     uses_client: OnceLock<bool>,
+    /// Those of the [table](super::table), in their order.
+    pub(super) rows: OnceLock<Vec<RequestKind>>,
     #[cfg(all(unix, feature = "testing-data"))]
     pub(super) sockets: Arc<super::sockets::Sockets>,
 }
@@ -39,29 +45,48 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
             test: Mutex::new(test),
             has_seeded_clocks: clocks::are_seeded(),
             uses_client: OnceLock::new(),
+            rows: OnceLock::new(),
             #[cfg(all(unix, feature = "testing-data"))]
             sockets: Arc::default(),
         }
     }
 
-    pub(super) fn check(&self, replayed: Option<u64>) -> Result<Coverage, Failure> {
+    /// `is_replay` is for a single seed that the user has chosen, which need not have a fault.
+    pub(super) fn check(
+        &self,
+        pins: &[Pin],
+        seeds: RangeInclusive<u64>,
+        is_replay: bool,
+    ) -> Result<Coverage, Failure> {
         let mut coverage = Coverage::new(&self.seeds, &self.config);
-        let all = self.seeds.range.start..=self.seeds.range.end - 1;
-        for seed in replayed.map_or(all, |seed| seed..=seed) {
+        for (number, pin) in (1..).zip(pins) {
+            match self.play_pin(pin) {
+                PinResult::Passed => coverage.played_pins += 1,
+                PinResult::Missed => coverage.missed_pins.push(number),
+                PinResult::Failed { seed, faults, outcome } => {
+                    return Err(self.report(seed, &faults, *outcome, Some(number)));
+                }
+            }
+        }
+        for seed in seeds {
             let calm = self.passes(seed, Lock::Client, &[])?;
             let lock = self.lock_of(&calm);
-            let faults = draw::faults(seed, &self.seeds, &self.config, lock, &calm);
+            let limits = Limits::new(&self.seeds, &self.config, lock, &calm);
+            let faults = limits.as_ref().map_or_else(Vec::new, |limits| draw::faults(seed, limits));
             let outcome = self.passes(seed, lock, &faults)?;
             if coverage.seeds() == 0 {
                 let again = self.passes(seed, lock, &faults)?;
                 coverage.difference = Difference::between(&outcome, &again).map(|it| (seed, it));
             }
             coverage.add(&outcome);
+            if let Some(limits) = limits {
+                self.play_aimed(seed, limits, &mut coverage)?;
+            }
         }
         let reason = if !coverage.has_lock() {
             "the test never acquired a lock under faults; take one with the client of a `Sim::process`, \
              or leave that client alone and let a process store a key with a TTL"
-        } else if coverage.faults() == 0 && replayed.is_none() {
+        } else if !coverage.has_faults() && !is_replay {
             "no fault began before the test ended; run more seeds, or switch fewer kinds off"
         } else {
             return Ok(coverage);
@@ -70,7 +95,7 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
     }
 
     /// A test with Leasehold's lock may have a cache, and take no lock in some of its seeds.
-    fn lock_of(&self, calm: &Outcome) -> Lock {
+    pub(super) fn lock_of(&self, calm: &Outcome) -> Lock {
         let survey =
             || (0..SURVEYED_SEEDS).any(|seed| self.run(seed, Lock::Client, &[]).uses_client);
         if calm.uses_client || calm.ttls.is_empty() || *self.uses_client.get_or_init(survey) {
@@ -80,18 +105,38 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
         }
     }
 
-    fn passes(&self, seed: u64, lock: Lock, faults: &[Fault]) -> Result<Outcome, Failure> {
+    pub(super) fn passes(
+        &self,
+        seed: u64,
+        lock: Lock,
+        faults: &[Fault],
+    ) -> Result<Outcome, Failure> {
         let outcome = self.run(seed, lock, faults);
-        let Some(problem) = outcome.problem.clone() else { return Ok(outcome) };
+        if outcome.problem.is_none() {
+            Ok(outcome)
+        } else {
+            Err(self.report(seed, faults, outcome, None))
+        }
+    }
+
+    /// Repeats and reduces a run that has a problem.
+    fn report(
+        &self,
+        seed: u64,
+        faults: &[Fault],
+        outcome: Outcome,
+        from_pin: Option<usize>,
+    ) -> Failure {
+        let Some(problem) = outcome.problem.clone() else { unreachable!("the run has failed") };
         if matches!(problem, Problem::Thread | Problem::Sockets(_) | Problem::RealClient) {
             // None depends on the faults, and the next run would be different.
-            return Err(Failure::NotTested(format!("in seed {seed}, {problem}")));
+            return Failure::NotTested(format!("in seed {seed}, {problem}"));
         }
         let mut difference = None;
         // Whether the words of the failure differ from run to run.
         let has_ids = Cell::new(false);
         let mut recurs = |run: &Outcome, faults: &[Fault]| {
-            let again = self.run(seed, lock, faults);
+            let again = self.run(seed, run.lock, faults);
             has_ids.set(
                 has_ids.get() || again.problem.as_ref().is_some_and(|it| !it.is_like(&problem)),
             );
@@ -101,19 +146,26 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
         // A run that ends at a limit is slow.
         let repetitions = if problem.is_limit() { 1 } else { REPETITIONS };
         let is_steady = (0..repetitions).all(|_| recurs(&outcome, faults).is_some());
-        let reduced = is_steady.then(|| {
+        let calm =
+            if faults.is_empty() { outcome.clone() } else { self.run(seed, Lock::Client, &[]) };
+        // A pin has been reduced already.
+        let reduced = (is_steady && from_pin.is_none()).then(|| {
             let is_same = |other: &Problem| {
                 other.is_like(&problem) || (has_ids.get() && other.has_source_of(&problem))
             };
-            let (fewer, reduced) = self.reduce(seed, is_same, faults.to_vec(), outcome.clone());
+            let reduced = self.reduce(seed, &is_same, &calm, faults.to_vec(), outcome.clone());
             announce_last_run(seed);
-            recurs(&reduced, &fewer)
+            Some((recurs(&reduced.outcome, &reduced.faults)?, reduced.pin))
         });
         let reduced = reduced.flatten();
         let (injected, is_reduced) = (outcome.injected.len(), reduced.is_some());
-        let run = reduced.unwrap_or(outcome);
-        Err(Failure::Failed(Box::new(FailedRun {
+        let (mut run, pin) = reduced.unwrap_or((outcome, None));
+        // A key that a fault has left without its TTL is still a lock.
+        run.history.leases.extend(calm.history.leases);
+        Failure::Failed(Box::new(FailedRun {
             seed,
+            from_pin,
+            pin,
             problem: run.problem.unwrap_or(problem),
             at_ms: run.end_ms,
             faults: run.injected,
@@ -122,31 +174,7 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
             is_repeatable: is_steady,
             is_reduced,
             difference,
-        })))
-    }
-
-    /// Leaves out faults until the test needs each of the others to fail in the same way.
-    fn reduce(
-        &self,
-        seed: u64,
-        is_same: impl Fn(&Problem) -> bool,
-        mut faults: Vec<Fault>,
-        mut outcome: Outcome,
-    ) -> (Vec<Fault>, Outcome) {
-        while faults.len() > 1 {
-            // Any fault shifts the timing of what follows, which can make it seem needed. So try each
-            // alone first.
-            let alone = faults.iter().map(|fault| vec![fault.clone()]);
-            let all_but_one =
-                (0..faults.len()).map(|at| [&faults[..at], &faults[at + 1..]].concat());
-            let smaller = alone.chain(all_but_one).find_map(|fewer| {
-                let outcome = self.run(seed, outcome.lock, &fewer);
-                is_same(outcome.problem.as_ref()?).then_some((fewer, outcome))
-            });
-            let Some(smaller) = smaller else { break };
-            (faults, outcome) = smaller;
-        }
-        (faults, outcome)
+        }))
     }
 }
 

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use super::failure::Failure;
 use super::fault::FaultKind;
+use super::pin::Pin;
+use super::texts::shown;
 use crate::Builder;
 use crate::protocol::Config;
 use crate::testing::injector::tolerated_drift_ppm;
@@ -19,6 +21,8 @@ pub struct Seeds {
     pub(super) client: Builder,
     pub(super) long_pauses: bool,
     pub(super) unguarded_data_loss: bool,
+    pub(super) broken_connections: bool,
+    pub(super) pins: Vec<String>,
     pub(super) left_out: BTreeSet<FaultKind>,
     pub(super) time_limit: Duration,
     /// For how much real time a task may keep the thread.
@@ -34,6 +38,8 @@ impl Seeds {
             client: Builder::default(),
             long_pauses: false,
             unguarded_data_loss: false,
+            broken_connections: false,
+            pins: Vec::new(),
             left_out: BTreeSet::new(),
             time_limit: Duration::from_secs(2 * 3_600),
             blocking_limit: Duration::from_secs(60),
@@ -68,6 +74,22 @@ impl Seeds {
         self
     }
 
+    /// Sets whether a connection can break, before a request has run or between it and its reply. A client
+    /// that connects again recovers. Default: no.
+    pub fn broken_connections(mut self, on: bool) -> Seeds {
+        self.broken_connections = on;
+        self
+    }
+
+    /// Adds the faults of an earlier failure, with the text that its report has printed; call it again for
+    /// another. They are played before the seeds, and find their requests by command and key.
+    ///
+    /// A pin whose requests the test no longer sends gets a note, and does not count as played.
+    pub fn pin(mut self, text: &str) -> Seeds {
+        self.pins.push(text.to_owned());
+        self
+    }
+
     /// Switches one kind of fault off; call it again for another. Each seed keeps its other faults, and
     /// a pass lists the kinds that were left out.
     pub fn without(mut self, kind: FaultKind) -> Seeds {
@@ -98,6 +120,23 @@ impl Seeds {
             }
         };
         Err(Failure::NotTested(reason))
+    }
+
+    pub(super) fn parse_pins(&self) -> Result<Vec<Pin>, Failure> {
+        let parse = |(number, text): (usize, &String)| {
+            text.parse().map_err(|reason| {
+                Failure::NotTested(format!(
+                    "pin {number} (\"{}\") is invalid: {reason}; copy it from the report as it is",
+                    shown(text)
+                ))
+            })
+        };
+        (1..).zip(&self.pins).map(parse).collect()
+    }
+
+    pub(super) fn allows(&self, kind: FaultKind) -> bool {
+        !self.left_out.contains(&kind)
+            && (kind != FaultKind::BrokenConnection || self.broken_connections)
     }
 
     pub(super) fn may_lose_data(&self, config: &Config) -> bool {

@@ -322,9 +322,10 @@ impl Connection {
             }
         }
         if whole > 0 {
-            run.note_request(self.instance.process, self.server, self.stream.link);
+            let bytes = &self.requests[..whole];
+            run.note_request(self.instance.process, self.server, self.stream.link, bytes);
             // If the server has closed the connection, the next read says so.
-            let _ = self.stream.poll_write(&self.requests[..whole]);
+            let _ = self.stream.poll_write(bytes);
             self.requests.drain(..whole);
         }
     }

@@ -1,6 +1,7 @@
 //! Watches each poll of the user's code, so that no failure depends on somebody joining a task.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -9,10 +10,12 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
+use tokio::task::{self, JoinHandle};
 
 use super::TestResult;
 use super::failure::Problem;
+use super::fault::Injected;
+use super::inject::USUAL_ROUND_TRIP_MS;
 use super::run::Run;
 
 /// Virtual time passes only when all tasks wait, so a loop that merely yields would never end.
@@ -46,11 +49,34 @@ pub(super) struct Tasks {
     spawned: usize,
     last_poll_ms: u64,
     polls_at_instant: u32,
+    /// The task of each process that was polled last.
+    last_of_process: BTreeMap<usize, Option<task::Id>>,
+    /// The tasks that wait for a slow request, each with the place of that fault among those that have begun.
+    held_up: Vec<(task::Id, usize)>,
 }
 
 impl Tasks {
     pub(super) fn any_running(&self) -> bool {
         self.running > 0
+    }
+
+    /// A request is sent just after the poll of the task that wants it. When that task runs again although the
+    /// request is still slow, its timeout has passed.
+    pub(super) fn watch_last_task(&mut self, process: usize, fault: usize) {
+        if let Some(&Some(task)) = self.last_of_process.get(&process) {
+            self.held_up.push((task, fault));
+        }
+    }
+
+    fn note_poll_of_process(&mut self, process: usize, now_ms: u64, injected: &mut [Injected]) {
+        let task = task::try_id();
+        self.last_of_process.insert(process, task);
+        for &(held_up, fault) in &self.held_up {
+            let waited_ms = now_ms - injected[fault].at_ms;
+            if task == Some(held_up) && waited_ms > USUAL_ROUND_TRIP_MS {
+                injected[fault].waited_ms.get_or_insert(waited_ms);
+            }
+        }
     }
 }
 
@@ -135,7 +161,7 @@ impl Run {
         // `tokio::time::advance` moves the time without parking the thread.
         leasehold_libc::set_elapsed(elapsed);
         let now_ms = elapsed.as_millis() as u64;
-        let mut state = self.state();
+        let state = &mut *self.state();
         if let Some(problem) = &state.problem {
             return Err(problem.clone());
         }
@@ -148,6 +174,9 @@ impl Run {
             tasks.polls_at_instant = 0;
         }
         tasks.polls_at_instant += 1;
+        if let Owner::Process(process) = owner {
+            tasks.note_poll_of_process(process, now_ms, &mut state.injected);
+        }
         tasks.current = Some(owner);
         tasks.spawned = 0;
         if tasks.polls_at_instant > MAX_POLLS_PER_INSTANT { Err(Problem::BusyLoop) } else { Ok(()) }

@@ -1,12 +1,20 @@
 #[cfg(feature = "testing-data")]
+mod aimed;
+#[cfg(all(unix, feature = "testing-data"))]
+mod broken_connections;
+#[cfg(feature = "testing-data")]
 mod data;
 mod kills;
 #[cfg(all(unix, feature = "testing-data"))]
 mod other_locks;
+mod pins;
 mod plain_tasks;
+mod promises;
 #[cfg(feature = "testing-data")]
 mod repetitions;
 mod reports;
+#[cfg(feature = "testing-data")]
+mod story;
 #[cfg(all(unix, feature = "testing-data"))]
 mod urls;
 
@@ -20,6 +28,7 @@ use tokio::time::sleep;
 
 use super::draw::Lock;
 use super::failure::Problem;
+use super::limits::Limits;
 use super::*;
 use crate::{Client, Lease};
 
@@ -85,7 +94,12 @@ async fn increment(service: Service, client: &Client, counter: &Counter) {
 }
 
 fn count(service: Service, seeds: Seeds, variable: Option<&str>) -> Result<Coverage, Failure> {
-    check(seeds, variable.map(OsStr::new), move |sim| async move {
+    let variables = Variables { seed: variable.map(Into::into), range: None };
+    count_with(service, seeds, &variables)
+}
+
+fn count_with(service: Service, seeds: Seeds, variables: &Variables) -> Result<Coverage, Failure> {
+    check(seeds, Some(variables), move |sim| async move {
         let counter = Arc::new(Counter::default());
         for _ in 0..2 {
             let counter = Arc::clone(&counter);
@@ -107,21 +121,22 @@ fn count(service: Service, seeds: Seeds, variable: Option<&str>) -> Result<Cover
 #[ignore = "slow"]
 fn a_seed_gives_the_same_report_everywhere_and_in_its_replay() {
     let expected = "\
-Seed 4 failed at 1.238 s: the test returned an error: an update was lost
+Seed 4 failed at 1.067 s: the test returned an error: an update was lost
 
-Faults that it needs (3 of 5):
-  at 0.005 s: process 1 is paused for 0.054 s
-  at 0.127 s: process 1 is cut off from node 0 for 0.527 s
-  at 0.355 s: process 1 is cut off from node 2 for 1.161 s
+Faults that it needs (1 of 5):
+  at 0.136 s: process 1 is cut off from nodes 1, 2 for 0.332 s
+    (it has just sent renew counter; the fault ends 1 ms after another process has got the lock)
 
 The last events:
   at 0.003 s: process 1 asks for the lock counter
   at 0.005 s: process 0 asks for the lock counter
-  at 0.111 s: process 1 gets the lock counter
-  at 0.631 s: process 1 LOSES the lock counter: the lease expired before a renewal succeeded
-  at 0.638 s: process 0 gets the lock counter
-  at 1.238 s: process 0 releases the lock counter: its guard, or the future of `with_lock`, was dropped
+  at 0.006 s: process 1 gets the lock counter
+  at 0.399 s: process 1 LOSES the lock counter: the lease expired before a renewal succeeded
+  at 0.467 s: process 0 gets the lock counter
+  at 1.067 s: process 0 releases the lock counter: its guard, or the future of `with_lock`, was dropped
 
+To keep it in the test, add this to `Seeds::new(…)`:
+  .pin(\"v1 seed 4; cut off, at renew counter, then renew counter, skip 2, on 1 2, until granted + 1 ms\")
 To replay it, run this test with LEASEHOLD_TEST_SEED=4";
     assert_eq!(count(Service::IgnoresLoss, seeds(100), None).unwrap_err().to_string(), expected);
     let seed = expected.rsplit('=').next();
@@ -204,7 +219,8 @@ fn faults_are_spread_over_short_and_long_work() {
         let config = seeds.validate().unwrap();
         let search = Search::new(seeds, config, Arc::default(), test);
         let calm = search.run(0, Lock::Client, &[]);
-        let faults = |seed| draw::faults(seed, &search.seeds, &search.config, Lock::Client, &calm);
+        let limits = Limits::new(&search.seeds, &search.config, Lock::Client, &calm).unwrap();
+        let faults = |seed| draw::faults(seed, &limits);
         let injected = (0..10).flat_map(|seed| search.run(0, Lock::Client, &faults(seed)).injected);
         let thirds: Vec<u64> = injected.map(|fault| 3 * fault.at_ms / calm.end_ms).collect();
         assert!((0..3).all(|third| thirds.contains(&third)), "{length_ms}: {thirds:?}");
@@ -222,6 +238,20 @@ fn bad_settings_and_variables_do_not_pass() {
         assert_fails(run(seeds(1), Some(text)), "a seed is a whole number");
     }
     assert_eq!(run(seeds(5), Some("18446744073709551615")).unwrap().seeds(), 1);
+}
+
+#[test]
+fn a_variable_replaces_the_range_unless_one_seed_is_chosen() {
+    let run = |seed: Option<&str>, range: &str| {
+        let variables = Variables { seed: seed.map(Into::into), range: Some(range.into()) };
+        count_with(Service::Fenced, seeds(1), &variables)
+    };
+    let seeds = Seeds { range: 7..10, ..seeds(1) };
+    assert_eq!(run(None, "7..10").unwrap(), count(Service::Fenced, seeds, None).unwrap());
+    assert_eq!(run(Some("3"), "7..10").unwrap().seeds(), 1);
+    for text in ["", "7", "7..7", "9..7", "7..=9", "7..", "-1..2"] {
+        assert_fails(run(None, text), "a range has two whole numbers");
+    }
 }
 
 #[test]

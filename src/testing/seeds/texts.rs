@@ -2,7 +2,7 @@
 
 use redis::{Parser, Value};
 
-use crate::testing::server::parse_request;
+use crate::testing::server::{first_key, parse_request};
 
 /// The most characters of a key, of the commands in one request, or of their replies.
 const MOST_CHARACTERS: usize = 70;
@@ -32,6 +32,39 @@ pub(super) fn commands(mut bytes: &[u8]) -> String {
         bytes = &bytes[length..];
     }
     commands.join("; ")
+}
+
+/// The first command of a request that has a key, or else its first command. Returns its name, followed by the
+/// script or its digest if it runs one, and the key.
+pub(super) fn first_command(mut bytes: &[u8]) -> (Vec<&[u8]>, Option<&[u8]>) {
+    let (mut first, mut words) = (None, Vec::new());
+    while let Ok(Some(length)) = parse_request(bytes, &mut words) {
+        let key = first_key(&words);
+        let is_script = words
+            .first()
+            .and_then(|name| name.get(..4))
+            .is_some_and(|it| it.eq_ignore_ascii_case(b"eval"));
+        words.truncate(if is_script { 2 } else { 1 });
+        if key.is_some() {
+            return (words, key);
+        }
+        first.get_or_insert_with(|| words.clone());
+        bytes = &bytes[length..];
+    }
+    (first.unwrap_or_default(), None)
+}
+
+/// The words that [`first_command`] returns, such as `DEL` or `EVAL <get, del>`.
+pub(super) fn verb_of(words: &[&[u8]]) -> String {
+    let name = String::from_utf8_lossy(words.first().copied().unwrap_or_default()).to_uppercase();
+    let script = words.get(1).and_then(|script| {
+        if !name.starts_with("EVALSHA") {
+            // A comma would end a field of a pin.
+            return calls_of(script).map(|calls| calls.replace(',', ""));
+        }
+        script.get(..DIGEST_DIGITS).map(|digest| String::from_utf8_lossy(digest).into_owned())
+    });
+    script.map_or_else(|| name.clone(), |script| format!("{name} {script}"))
 }
 
 /// A script as the commands that it calls, such as `<get, del>`, so that its key and its token fit on the line.

@@ -70,7 +70,8 @@ pub(super) fn supervise<T: Send + 'static>(
         idle_checks = if has_advanced { 0 } else { idle_checks + 1 };
         if idle_checks == CHECKS {
             let seed = progress.seed.load(Ordering::Relaxed);
-            let history = progress.recorder().as_ref().map(|it| it.history()).unwrap_or_default();
+            let history =
+                progress.recorder().as_ref().map(|it| it.take_history()).unwrap_or_default();
             return Err(Failure::Blocked { seed, limit, history });
         }
     }

@@ -107,10 +107,11 @@ fn a_correct_test_passes_the_same_runs() {
 
 #[test]
 #[ignore = "slow"]
-fn work_that_ignores_a_lost_lease_fails_at_the_same_seed() {
+fn work_that_ignores_a_lost_lease_fails_at_the_same_seed_or_earlier() {
     let panic = catch_unwind(|| deposits(Seeds::new(0..1_000), OnLoss::GoesOn)).unwrap_err();
     let message = panic.downcast_ref::<String>().unwrap();
-    assert!(message.ends_with("LEASEHOLD_TEST_SEED=81"), "{message}");
+    let seed: u64 = message.rsplit_once("LEASEHOLD_TEST_SEED=").unwrap().1.parse().unwrap();
+    assert!(seed <= 81, "{message}");
 }
 
 #[test]

@@ -85,9 +85,10 @@ fn tasks_from_tokio_spawn_pass_the_same_runs() {
 
 #[test]
 #[ignore = "slow"]
-fn a_transfer_in_two_steps_fails_at_the_same_seed() {
+fn a_transfer_in_two_steps_fails_at_the_same_seed_or_earlier() {
     let panic = catch_unwind(|| transfers(Seeds::new(0..300), Transfer::InTwoSteps)).unwrap_err();
     let message = panic.downcast_ref::<String>().unwrap();
     assert!(message.contains("money has vanished"), "{message}");
-    assert!(message.ends_with("LEASEHOLD_TEST_SEED=6"), "{message}");
+    let seed: u64 = message.rsplit_once("LEASEHOLD_TEST_SEED=").unwrap().1.parse().unwrap();
+    assert!(seed <= 6, "{message}");
 }

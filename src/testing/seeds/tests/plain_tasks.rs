@@ -35,13 +35,9 @@ fn a_process_whose_client_a_plain_task_uses_is_not_paused() {
     let config = seeds.validate().unwrap();
     let search = Search::new(seeds, config, Arc::default(), test);
     let injected = (0..40).flat_map(|seed| {
-        let faults = draw::faults(
-            seed,
-            &search.seeds,
-            &search.config,
-            Lock::Client,
-            &search.run(seed, Lock::Client, &[]),
-        );
+        let calm = search.run(seed, Lock::Client, &[]);
+        let limits = Limits::new(&search.seeds, &search.config, Lock::Client, &calm).unwrap();
+        let faults = draw::faults(seed, &limits);
         search.run(seed, Lock::Client, &faults).injected
     });
     // Before its first request, nobody knows who will use the client.

@@ -31,7 +31,7 @@ fn the_tries_of_a_waiter_do_not_push_a_script_and_its_key_out_of_the_report() {
         }
         Err("the end".into())
     });
-    for expected in ["EVAL <get, set> 1 report mine", "SET report 39 NX"] {
+    for expected in ["EVAL <get, set> 1 report mine", "SET report 0 NX -> nil (39 more like it"] {
         assert!(report.contains(expected), "{report}");
     }
 }
