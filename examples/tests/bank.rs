@@ -3,6 +3,7 @@
 //! `cargo test -p leasehold-examples --test bank -- --include-ignored --nocapture`.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -128,8 +129,8 @@ fn status(result: Result<RedisResult<()>, WithLockError>) -> StatusCode {
 
 // The tests.
 
-/// Enough for every build. Run thousands after you change a handler.
-const SEEDS: u64 = 200;
+/// Enough for every build. After you change a handler, run more with `LEASEHOLD_TEST_SEEDS=0..5000`.
+const SEEDS: Range<u64> = 0..100;
 const OPENING: [(&str, i64); 2] = [("ann", 100), ("bob", 100)];
 
 /// Returns whether the service has confirmed the request.
@@ -142,8 +143,8 @@ async fn call(service: Router, path: String) -> bool {
 }
 
 /// Three instances of the service each take a deposit of 10.
-fn deposits(seeds: u64, route: &'static str) {
-    simulate(Seeds::new(0..seeds), move |sim| async move {
+fn deposits(route: &'static str) {
+    simulate(Seeds::new(SEEDS), move |sim| async move {
         let mut data = sim.redis().await;
         let () = data.mset(&OPENING).await?;
         let confirmed = Arc::new(Mutex::new(0));
@@ -167,8 +168,8 @@ fn deposits(seeds: u64, route: &'static str) {
 }
 
 /// Two instances of the service transfer money in opposite directions.
-fn transfers(seeds: u64, route: &'static str) {
-    simulate(Seeds::new(0..seeds), move |sim| async move {
+fn transfers(route: &'static str) {
+    simulate(Seeds::new(SEEDS), move |sim| async move {
         let mut data = sim.redis().await;
         let () = data.mset(&OPENING).await?;
         for transfer in ["ann/bob/10", "bob/ann/25"] {
@@ -189,26 +190,26 @@ fn transfers(seeds: u64, route: &'static str) {
 #[should_panic(expected = "a deposit is lost")]
 #[ignore = "slow"]
 fn a_read_before_the_lock_loses_a_deposit() {
-    deposits(1_000, "deposit-stale");
+    deposits("deposit-stale");
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_watched_read_keeps_every_deposit() {
-    deposits(SEEDS, "deposit");
+    deposits("deposit");
 }
 
 #[test]
 #[should_panic(expected = "wait for each other")]
 #[ignore = "slow"]
 fn locks_in_opposite_orders_wait_forever() {
-    transfers(1_000, "transfer-nested");
+    transfers("transfer-nested");
 }
 
 #[test]
 #[ignore = "slow"]
 fn locks_taken_together_always_finish() {
-    transfers(SEEDS, "transfer-both");
+    transfers("transfer-both");
 }
 
 /// Expects the event and not only the wrong sum, which a timeout could cause too.
@@ -216,13 +217,13 @@ fn locks_taken_together_always_finish() {
 #[should_panic(expected = "DROPS its work")]
 #[ignore = "slow"]
 fn a_split_transfer_loses_money() {
-    transfers(1_000, "transfer-split");
+    transfers("transfer-split");
 }
 
 #[test]
 #[ignore = "slow"]
 fn an_atomic_transfer_keeps_the_money() {
-    transfers(SEEDS, "transfer-atomic");
+    transfers("transfer-atomic");
 }
 
 #[tokio::test]

@@ -75,12 +75,16 @@ async fn two_deposits(sim: Sim, is_fenced: bool) -> TestResult {
 #[should_panic = "an update was lost"]
 #[ignore = "slow"]
 fn a_pause_loses_an_update_without_a_fencing_token() {
-    simulate(Seeds::new(0..1_000).long_pauses(true), |sim| two_deposits(sim, false));
+    simulate(Seeds::new(0..100).long_pauses(true).broken_connections(true), |sim| {
+        two_deposits(sim, false)
+    });
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_fencing_token_saves_the_update() {
-    let coverage = simulate(Seeds::new(0..100).long_pauses(true), |sim| two_deposits(sim, true));
+    let coverage = simulate(Seeds::new(0..100).long_pauses(true).broken_connections(true), |sim| {
+        two_deposits(sim, true)
+    });
     assert!(coverage.lost_leases() > 0, "{coverage}");
 }

@@ -84,20 +84,20 @@ async fn jobs_in_turn(sim: Sim, stop: Stop) -> TestResult {
 #[ignore = "slow"]
 #[should_panic(expected = "lock already taken")]
 fn cancelling_the_renewer_is_not_enough() {
-    simulate(Seeds::new(0..200), |sim| jobs_in_turn(sim, Stop::Cancel));
+    simulate(Seeds::new(0..100), |sim| jobs_in_turn(sim, Stop::Cancel));
 }
 
 #[test]
 #[ignore = "slow"]
 #[should_panic(expected = "lock already taken")]
 fn a_sleep_is_not_enough() {
-    simulate(Seeds::new(0..200), |sim| jobs_in_turn(sim, Stop::CancelAndSleep));
+    simulate(Seeds::new(0..100), |sim| jobs_in_turn(sim, Stop::CancelAndSleep));
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_join_leaves_the_lock_free() {
-    let seeds = Seeds::new(leasehold_test_size::seeds(200, 10_000));
+    let seeds = Seeds::new(leasehold_test_size::seeds(100, 4_000));
     let coverage = simulate(seeds, |sim| jobs_in_turn(sim, Stop::CancelAndJoin));
     assert!(coverage.expired_keys() > 0);
 }

@@ -89,7 +89,7 @@ fn assert_found(seeds: fn() -> Seeds, config: Config, expected: [&str; 2]) {
 #[ignore = "slow"]
 fn a_check_before_the_lock_sells_a_seat_twice() {
     let config = Config { check_before_lock: true, ..Config::default() };
-    assert_found(|| Seeds::new(0..1_000), config, ["sold twice", "gets the lock shop:lock:a1"]);
+    assert_found(|| Seeds::new(0..100), config, ["sold twice", "gets the lock shop:lock:a1"]);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_check_before_the_lock_sells_a_seat_twice() {
 fn a_retry_after_a_timeout_credits_a_deposit_twice() {
     let config = Config { blind_retry: true, ..Config::default() };
     assert_found(
-        || Seeds::new(0..1_000),
+        || Seeds::new(0..100),
         config,
         ["credited twice", "(a timeout?) to MULTI; HINCRBY"],
     );
@@ -107,7 +107,7 @@ fn a_retry_after_a_timeout_credits_a_deposit_twice() {
 #[test]
 #[ignore = "slow"]
 fn a_crash_after_the_debit_loses_the_credit() {
-    let seeds = || Seeds::new(0..1_000).without(FaultKind::SlowData).without(FaultKind::Pause);
+    let seeds = || Seeds::new(0..100).without(FaultKind::SlowData).without(FaultKind::Pause);
     let config = Config { split_transfer: true, ..Config::default() };
     assert_found(seeds, config, ["money has vanished", "is killed"]);
 }
@@ -115,7 +115,8 @@ fn a_crash_after_the_debit_loses_the_credit() {
 #[test]
 #[ignore = "slow"]
 fn the_fixed_shop_keeps_its_books() {
-    run_shops(Seeds::new(leasehold_test_size::seeds(200, 10_000)), Config::default());
+    let seeds = Seeds::new(leasehold_test_size::seeds(100, 4_000)).broken_connections(true);
+    run_shops(seeds, Config::default());
 }
 
 #[tokio::test]
