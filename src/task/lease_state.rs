@@ -127,7 +127,7 @@ impl LeaseState {
     pub(crate) fn output(&mut self, commands: Commands, end: Option<LeaseEnd>) -> StepOutput {
         #[cfg(feature = "testing")]
         if let Some(watcher) = self.waiter.as_ref().and_then(|waiter| waiter.handle.watcher()) {
-            watcher.sends(commands);
+            watcher.sends(commands, self.config.settings().node_timeout);
         }
         let lease = &self.managed.lease;
         StepOutput {

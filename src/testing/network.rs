@@ -20,7 +20,7 @@ pub(super) use aimed::Route;
 use replication::{Replica, ReplicationEvent};
 
 /// Where a message goes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Direction {
     /// From a client to a node.
     Request,
@@ -124,7 +124,7 @@ pub(super) struct State {
     last_event: u64,
     pub(super) delay: Option<Delay>,
     /// The next message on a route in one direction takes this long.
-    aimed: BTreeMap<Route, (Direction, Duration)>,
+    aimed: BTreeMap<(Route, Direction), Duration>,
     pub(super) tap: Option<Tap>,
     /// A hash of all requests and their times.
     pub(super) digest: u64,
@@ -373,10 +373,7 @@ impl State {
 
     fn draw_delay(&mut self, link: Option<LinkId>, message: Message) -> Duration {
         for route in link.map(Route::Link).into_iter().chain([Route::Host(message.host)]) {
-            if let Some(&(direction, delay)) = self.aimed.get(&route)
-                && direction == message.direction
-            {
-                self.aimed.remove(&route);
+            if let Some(delay) = self.aimed.remove(&(route, message.direction)) {
                 return delay;
             }
         }

@@ -27,7 +27,7 @@ impl Network {
             Route::EachLink(_) => state.links_on(route).into_iter().map(Route::Link).collect(),
             Route::Host(_) | Route::Link(_) => vec![route],
         };
-        state.aimed.extend(routes.into_iter().map(|route| (route, (direction, delay))));
+        state.aimed.extend(routes.into_iter().map(|route| ((route, direction), delay)));
     }
 
     /// Delivers at once what is under way on a route in this direction.
@@ -69,7 +69,7 @@ impl State {
     }
 
     fn hurry(&mut self, id: LinkId, direction: Direction, now: Duration) {
-        self.aimed.retain(|route, (aimed, _)| (*route, *aimed) != (Route::Link(id), direction));
+        self.aimed.remove(&(Route::Link(id), direction));
         self.links.entry(id).and_modify(|link| match direction {
             Direction::Request => link.last_request = now,
             Direction::Reply => link.last_reply = now,

@@ -9,8 +9,9 @@ use std::collections::BTreeSet;
 use super::draw::{Lock, Stream};
 use super::failure::Failure;
 use super::fault::{DATA_SERVER, End, Fault, Injected, Kind, Trigger};
+use super::history::Event;
 use super::limits::Limits;
-use super::requests::{ByKind, RequestKind, by_kind};
+use super::requests::{ByKind, RequestKind, Sent, by_kind};
 use super::run::Outcome;
 use super::search::Search;
 use super::table::{Column, Columns, Until};
@@ -85,7 +86,6 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Aiming<'_, F> {
             numbers.retain(|later| *later > number);
             !numbers.is_empty()
         });
-        self.coverage.aimed.note_seen(caused.keys());
         for (target, column) in self.second_faults(&first.outcome, &caused, kinds, (number, column))
         {
             self.add_fault(&first.faults, &first.outcome, target, column)?;
@@ -172,11 +172,10 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Aiming<'_, F> {
         let injected = outcome.injected.iter().find(|it| is_own(it.trigger));
         let mut is_as_aimed = injected.is_some_and(|it| it.has_ended_as_aimed);
         if column.until == Until::BeforeTimeout {
-            // A client's timer is hidden, so this run was long enough to show it.
-            let timeout_ms = match &run.sent[number] {
-                sent if sent.is_from_client => Some(self.limits.node_timeout_ms()),
-                _ => injected.and_then(|it| timeout_ms(&outcome, number, it)),
-            };
+            // The timer of another client is hidden, so this run was long enough to show it.
+            let observed_ms = || injected.and_then(|it| timeout_ms(&outcome, number, it));
+            let timeout_ms = run.sent[number].timeout_ms.or_else(observed_ms);
+            let timeout_ms = timeout_ms.filter(|ms| *ms <= self.limits.longest_fault_ms());
             let lasts_ms = timeout_ms.and_then(|ms| ms.checked_sub(ROUND_TRIP_MS + 1));
             is_as_aimed &= lasts_ms.is_some();
             if let Some(lasts_ms) = lasts_ms {
@@ -186,7 +185,9 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Aiming<'_, F> {
             }
         }
         self.coverage.aimed.add(&outcome, earlier.len());
-        if outcome.injected.iter().any(|it| is_own(it.trigger)) {
+        // If the runs of a test differ, the fault may have hit another request.
+        let is_same_request = outcome.sent.get(number).is_some_and(|sent| sent.name == kind.name);
+        if is_same_request && outcome.injected.iter().any(|it| is_own(it.trigger)) {
             let place = self.columns.all.iter().position(|it| *it == column);
             self.coverage.aimed.note_hit(kind, place.filter(|_| is_as_aimed));
         }
@@ -194,12 +195,17 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Aiming<'_, F> {
     }
 }
 
-/// How long the sender of a slow request has waited, if it has given up. A task from `tokio::spawn` is not
-/// watched, so then only the next request of its process shows that.
-fn timeout_ms(run: &Outcome, number: usize, slow: &Injected) -> Option<u64> {
-    let next = run.sent.iter().skip(number + 1).find(|sent| sent.process == slow.process);
+/// How long the sender of a slow request has waited, if its process has gone on without the reply.
+pub(super) fn timeout_ms(run: &Outcome, number: usize, slow: &Injected) -> Option<u64> {
+    let has_gone_on = run.history.entries.iter().any(|entry| {
+        entry.process == slow.process
+            && matches!(&entry.event, Event::GoesOnWithout(request) if request.sent_ms == slow.at_ms)
+    });
+    // A task from `tokio::spawn` is not watched, so only the next request of its process shows when it gave up.
+    let is_next = |sent: &&Sent| sent.process == slow.process && !sent.is_from_client;
+    let next = run.sent.iter().skip(number + 1).find(is_next).filter(|_| run.has_plain_tasks);
     let mut waited_ms = slow.waited_ms.into_iter().chain(next.map(|sent| sent.at_ms - slow.at_ms));
-    waited_ms.find(|ms| *ms < slow.lasts_ms)
+    waited_ms.find(|ms| has_gone_on && *ms < slow.lasts_ms)
 }
 
 /// The fault of a column, at the request of `run` that has this number.

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::fault::FaultKind;
-use super::requests::RequestKind;
+use super::fault::{FaultKind, Trigger};
+use super::requests::{RequestKind, kinds};
 use super::run::Outcome;
 
 /// A pass names so many kinds of request.
@@ -42,9 +42,12 @@ impl AimedCoverage {
         kinds.for_each(|kind| self.row(kind).is_usual = true);
     }
 
-    pub(super) fn note_seen<'a>(&mut self, kinds: impl Iterator<Item = &'a RequestKind>) {
-        for kind in kinds {
-            self.row(kind);
+    /// Takes the kinds of a run with faults.
+    pub(super) fn note_seen(&mut self, run: &Outcome) {
+        let is_hit = |number| run.injected.iter().any(|it| it.trigger == Trigger::Sent(number));
+        for (number, kind) in kinds(&run.sent).into_iter().enumerate() {
+            // A fault can change what follows its request, which then is of another kind.
+            self.kinds.entry(kind).or_default().is_hit |= is_hit(number);
         }
     }
 
@@ -58,6 +61,7 @@ impl AimedCoverage {
     /// Counts a run, apart from its first `earlier` faults, which another run has had.
     pub(super) fn add(&mut self, run: &Outcome, earlier: usize) {
         self.runs += 1;
+        self.note_seen(run);
         self.lost_leases += run.lost_leases;
         for fault in run.injected.iter().skip(earlier) {
             *self.faults.entry(fault.kind.class()).or_default() += 1;

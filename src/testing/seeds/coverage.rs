@@ -79,6 +79,7 @@ impl Coverage {
 
     pub(super) fn add(&mut self, run: &Outcome) {
         self.seeds += 1;
+        self.aimed.note_seen(run);
         let has_keys = run.lock == Lock::Other && !run.keys.is_empty();
         self.seeds_without_lease += u64::from(run.grants.is_empty() && !has_keys);
         if has_keys {

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, sleep_until, timeout};
 
 use super::draw::Lock;
-use super::fault::{End, FaultKind};
+use super::fault::{End, FaultKind, Kind};
 use super::inject::{Begun, USUAL_ROUND_TRIP_MS};
+use super::limits::RECONNECT_MS;
 use super::run::Run;
+use crate::testing::network;
 
 const ROUND_TRIP: Duration = Duration::from_millis(USUAL_ROUND_TRIP_MS);
 
@@ -16,15 +18,23 @@ impl Run {
     pub(super) async fn wait_for_end(&self, fault: &Begun, key: Option<&[u8]>) -> bool {
         let process = fault.instance.process;
         let until_expiry = async |before_ms: u64, after_ms: u64| {
+            let lost_before = self.state().locks.lost();
             // The request itself may store the key, or renew it.
             sleep(ROUND_TRIP).await;
-            let left_ms = self.lease_left_ms(process, key);
-            // Without a lease there is no such moment, and the fault lasts for a TTL.
-            let wait = left_ms.map_or(fault.lasts / 2, |left_ms| {
-                Duration::from_millis((left_ms + after_ms).saturating_sub(before_ms))
-            });
-            sleep(wait).await;
-            left_ms.is_some()
+            let Some(left_ms) = self.lease_left_ms(process, key) else {
+                // Without a lease there is no such moment, and the fault lasts for a TTL.
+                sleep(fault.lasts / 2).await;
+                return false;
+            };
+            let (began, ms) = (network::now(), Duration::from_millis);
+            // The lease may be renewed or released meanwhile, so look again before it would expire.
+            let look_before_ms = before_ms.max(1);
+            sleep_until(began + ms(left_ms.saturating_sub(look_before_ms))).await;
+            let is_expiring = self
+                .lease_left_ms(process, key)
+                .is_some_and(|left_ms| left_ms <= look_before_ms + USUAL_ROUND_TRIP_MS);
+            sleep_until(began + ms((left_ms + after_ms).saturating_sub(before_ms))).await;
+            is_expiring || self.state().locks.lost() > lost_before
         };
         let event = async {
             match fault.end {
@@ -40,7 +50,7 @@ impl Run {
                 }
                 End::Granted(ms) => {
                     let held = self.state().locks.names_held_by(process);
-                    let granted = self.recorder.keys().next_grant_to_another(process, held);
+                    let granted = self.recorder.keys().next_grant_to_another(process, held, key);
                     let is_granted = granted.await.is_ok();
                     sleep(Duration::from_millis(ms)).await;
                     is_granted
@@ -83,7 +93,18 @@ impl Run {
         let data = self.data.get().map(|data| &data.nodes);
         let networks = data.into_iter().chain([&self.nodes]).map(|nodes| &nodes.network);
         let slowest = networks.map(|network| network.cancel_aimed_faults()).max();
-        sleep(slowest.unwrap_or_default() + ROUND_TRIP).await;
+        sleep(slowest.unwrap_or_default() + ROUND_TRIP + self.time_for_clients_to_recover()).await;
+    }
+
+    /// Leasehold's client waits before it connects again, and its guard keeps it from a node that has restarted.
+    fn time_for_clients_to_recover(&self) -> Duration {
+        let uses_client = self.recorder.keys().uses_client;
+        let needed_ms = |kind: Kind| {
+            let is_restart = matches!(kind, Kind::Restart { .. });
+            RECONNECT_MS + if is_restart { self.guard_ms } else { 0 }
+        };
+        let longest_ms = self.state().injected.iter().map(|fault| needed_ms(fault.kind)).max();
+        Duration::from_millis(longest_ms.filter(|_| uses_client).unwrap_or(0))
     }
 
     fn time_until_faults_end(&self) -> Option<Duration> {

@@ -125,9 +125,11 @@ impl Sim {
     }
 
     /// Cancels the faults that have not begun, and waits until the others are over and what they have delayed has
-    /// arrived. Only clocks may still drift. After that, a test can demand progress.
+    /// arrived, and Leasehold's clients can use every node again. Only clocks may still drift. After that, a test can
+    /// demand progress.
     ///
-    /// Keys that the faults have left behind stay until they expire, so allow for one more TTL.
+    /// Keys that the faults have left behind stay until they expire, so allow for one more TTL, and for the pauses
+    /// between your own retries.
     pub async fn end_faults(&self) {
         self.run.end_faults().await;
     }

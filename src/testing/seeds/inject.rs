@@ -52,10 +52,16 @@ impl Run {
 
     /// Starts the countdown of the faults that wait for what `process` has just done.
     pub(super) fn trigger(self: &Arc<Run>, trigger: Trigger, process: usize) {
+        self.trigger_at_key(trigger, process, None);
+    }
+
+    /// `key` is that of the request, if the trigger is one.
+    fn trigger_at_key(self: &Arc<Run>, trigger: Trigger, process: usize, key: Option<&[u8]>) {
         for fault in self.faults_at(trigger) {
             let process = fault.process.unwrap_or(process);
             if !fault.kind.hits_one_request() {
-                self.spawn_background(Arc::clone(self).inject(fault.clone(), process));
+                let key = key.map(<[u8]>::to_vec);
+                self.spawn_background(Arc::clone(self).inject(fault.clone(), process, key));
             }
         }
     }
@@ -80,15 +86,26 @@ impl Run {
         let nodes = if server == DATA_SERVER { &self.data_server().nodes } else { &self.nodes };
         let path =
             Path { network: &nodes.network, route: Route::Link(link), server: Some(server), key };
-        self.note_sent(Sent { at_ms: self.now_ms(), process, name, is_from_client: false }, &path);
+        let at_ms = self.now_ms();
+        self.note_sent(
+            Sent { at_ms, process, name, is_from_client: false, timeout_ms: None },
+            &path,
+        );
         self.hit(Trigger::Data(number), process, &path);
     }
 
     /// Leasehold's client is about to send a request to the nodes.
-    pub(super) fn note_request_of_client(self: &Arc<Run>, process: usize, name: Arc<str>) {
+    pub(super) fn note_request_of_client(
+        self: &Arc<Run>,
+        process: usize,
+        name: Arc<str>,
+        key: Option<&[u8]>,
+        timeout_ms: u64,
+    ) {
         let route = Route::EachLink(self.state().processes[process].instance.host.seed);
-        let path = Path { network: &self.nodes.network, route, server: None, key: None };
-        self.note_sent(Sent { at_ms: self.now_ms(), process, name, is_from_client: true }, &path);
+        let path = Path { network: &self.nodes.network, route, server: None, key };
+        let (at_ms, timeout_ms) = (self.now_ms(), Some(timeout_ms));
+        self.note_sent(Sent { at_ms, process, name, is_from_client: true, timeout_ms }, &path);
     }
 
     fn note_sent(self: &Arc<Run>, sent: Sent, path: &Path<'_>) {
@@ -105,8 +122,14 @@ impl Run {
 
     /// Begins the faults that wait for a request. A task would come too late for those that hit the request itself.
     fn hit(self: &Arc<Run>, trigger: Trigger, process: usize, path: &Path<'_>) {
-        self.trigger(trigger, process);
+        self.trigger_at_key(trigger, process, path.key);
         for fault in self.faults_at(trigger).filter(|fault| fault.kind.hits_one_request()) {
+            // Only now is the server certain: if the runs of a test differ, another request may have this number.
+            let slows_data =
+                matches!(fault.kind, Kind::Slow(_)) && path.server == Some(DATA_SERVER);
+            if slows_data && !self.seeds.allows(FaultKind::SlowData) {
+                continue;
+            }
             let is_aimed = trigger.request().is_some();
             let injected = Injected {
                 nodes: path
@@ -212,7 +235,7 @@ impl Run {
         }
     }
 
-    async fn inject(self: Arc<Run>, fault: Fault, process: usize) {
+    async fn inject(self: Arc<Run>, fault: Fault, process: usize, key: Option<Vec<u8>>) {
         sleep(Duration::from_millis(fault.after_ms)).await;
         let Some(begun) = self.admit(self.beginning_now(&fault, process)) else { return };
         let instance = &begun.instance;
@@ -227,7 +250,7 @@ impl Run {
             }
             Kind::Pause => {
                 instance.host.pause();
-                self.wait_for_end(&begun, None).await;
+                self.wait_for_end(&begun, key.as_deref()).await;
                 return instance.resume();
             }
             Kind::Kill => return self.kill(instance, begun.lasts),
@@ -242,7 +265,7 @@ impl Run {
             }
         };
         switch(true);
-        self.wait_for_end(&begun, None).await;
+        self.wait_for_end(&begun, key.as_deref()).await;
         switch(false);
     }
 

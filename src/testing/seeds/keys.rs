@@ -31,13 +31,17 @@ pub(super) struct Keys {
     /// Whether `Process::client` was called. Keys with a TTL are then no leases.
     pub(super) uses_client: bool,
     awaited: Vec<AwaitedGrant>,
+    /// The keys that anybody has got as a lock.
+    granted: BTreeSet<Vec<u8>>,
 }
 
 /// A fault of `process` ends when another process gets one of its locks.
 struct AwaitedGrant {
     process: usize,
-    /// The keys that it has held since the fault began. While there are none, any key counts.
+    /// The keys that it has held since the fault began.
     keys: BTreeSet<Vec<u8>>,
+    /// The key of the request at which the fault began. If that is no lock and `keys` is empty, any lock counts.
+    named: Option<Vec<u8>>,
     granted: oneshot::Sender<()>,
 }
 
@@ -93,23 +97,31 @@ impl Keys {
         &mut self,
         process: usize,
         mut held: BTreeSet<Vec<u8>>,
+        named: Option<&[u8]>,
     ) -> oneshot::Receiver<()> {
         if !self.uses_client {
             let own = self.live.iter().filter(|(_, (owner, _))| *owner == process);
             held.extend(own.map(|((.., key), _)| key.clone()));
         }
         let (granted, receiver) = oneshot::channel();
-        self.awaited.push(AwaitedGrant { process, keys: held, granted });
+        let named = named.map(<[u8]>::to_vec);
+        self.awaited.push(AwaitedGrant { process, keys: held, named, granted });
         receiver
     }
 
     pub(super) fn note_grant(&mut self, holder: usize, key: &[u8]) {
+        if !self.granted.contains(key) {
+            self.granted.insert(key.to_vec());
+        }
         let is_over = |awaited: &mut AwaitedGrant| {
             if awaited.process == holder {
                 awaited.keys.insert(key.to_vec());
                 return false;
             }
-            awaited.keys.is_empty() || awaited.keys.contains(key)
+            if !awaited.keys.is_empty() {
+                return awaited.keys.contains(key);
+            }
+            awaited.named.as_ref().is_none_or(|named| named == key || !self.granted.contains(named))
         };
         for awaited in self.awaited.extract_if(.., is_over) {
             let _ = awaited.granted.send(());

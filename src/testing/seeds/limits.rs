@@ -9,7 +9,7 @@ use crate::protocol::Config;
 use crate::testing::rng::Rng;
 
 /// More than a client needs to connect again.
-const RECONNECT_MS: u64 = 5_000;
+pub(super) const RECONNECT_MS: u64 = 5_000;
 
 /// Faults are sized by no longer TTL of a key. A service that polls would take too long to wait them out.
 pub(super) const LONGEST_TTL_MS: u64 = 600_000;
@@ -54,14 +54,9 @@ impl<'a> Limits<'a> {
         3 * self.longest_ttl_ms()
     }
 
-    pub(super) fn node_timeout_ms(&self) -> u64 {
-        self.config.settings().node_timeout.unsigned_abs() / 1_000
-    }
-
     /// Messages can be as late as the fault is long. Then keys expire, and the work starts again.
     pub(super) fn cost_ms(&self, lasts_ms: u64, ttl_ms: u64) -> u64 {
-        let guard_ms = self.config.max_ttl().unwrap_or(0).unsigned_abs() / 1_000;
-        2 * lasts_ms + RECONNECT_MS + guard_ms + ttl_ms + self.calm.end_ms
+        2 * lasts_ms + RECONNECT_MS + guard_ms(self.config) + ttl_ms + self.calm.end_ms
     }
 
     pub(super) fn may_lose_data(&self) -> bool {
@@ -96,6 +91,11 @@ impl<'a> Limits<'a> {
         };
         (is_allowed && seeds.allows(fault.kind.class())).then_some(fault)
     }
+}
+
+/// For how long the restart guard keeps a client from a node.
+pub(super) fn guard_ms(config: &Config) -> u64 {
+    config.max_ttl().unwrap_or(0).unsigned_abs() / 1_000
 }
 
 fn grants(lock: Lock, calm: &Outcome) -> Vec<(Trigger, Moment)> {

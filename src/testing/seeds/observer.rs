@@ -137,12 +137,13 @@ impl Watcher {
         self.release.get_or_init(|| why);
     }
 
-    /// The client is about to send these commands to the nodes.
-    pub(crate) fn sends(&self, commands: Commands) {
+    /// The client is about to send these commands to the nodes, and waits `timeout` for their replies.
+    pub(crate) fn sends(&self, commands: Commands, timeout: Span) {
         if let Some(run) = self.run.upgrade()
             && let Some(name) = name_of_commands(commands, &self.key)
         {
-            run.note_request_of_client(self.process, name);
+            let key = self.key.names().next().map(str::as_bytes);
+            run.note_request_of_client(self.process, name, key, timeout.unsigned_abs() / 1_000);
         }
     }
 

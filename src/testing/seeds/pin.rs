@@ -116,7 +116,9 @@ impl PinnedFault {
 pub(super) fn tied_to_requests(run: &Outcome) -> Vec<Fault> {
     let tied = |injected: &Injected| {
         let is_drift = matches!(injected.kind, Kind::ClientDrift { .. });
-        let anchor = injected.last_request.filter(|_| !is_drift);
+        // A fault that has preceded all requests begins at the first.
+        let anchor =
+            Some(injected.last_request.unwrap_or(0)).filter(|it| !is_drift && *it < run.sent.len());
         let request = anchor.map(|number| &run.sent[number]);
         let is_for_sender = request
             .is_some_and(|it| it.process == injected.process || !injected.kind.needs_process());
@@ -128,7 +130,7 @@ pub(super) fn tied_to_requests(run: &Outcome) -> Vec<Fault> {
         Fault {
             kind: injected.kind,
             trigger: anchor.map_or(Trigger::Start(injected.process), Trigger::Sent),
-            after_ms: request.map_or(0, |it| injected.at_ms - it.at_ms),
+            after_ms: request.map_or(0, |it| injected.at_ms.saturating_sub(it.at_ms)),
             lasts_ms: injected.lasts_ms,
             end: if injected.has_ended_as_aimed { injected.end } else { End::Fixed },
             process: (!is_for_sender).then_some(injected.process),
@@ -147,6 +149,8 @@ pub(super) struct PinnedRun {
     pub(super) pinned: Vec<PinnedFault>,
     pub(super) faults: Vec<Fault>,
     pub(super) outcome: Outcome,
+    /// Whether each of them has begun, and the settings have not weakened it.
+    pub(super) is_whole: bool,
 }
 
 /// One seed of a test, in which pinned faults can be played.
@@ -198,7 +202,25 @@ impl<'a, F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Stage<'a, F> {
             pinned.push(next);
             last = Some(self.search.run(self.seed, self.lock, &faults));
         }
-        Some(PinnedRun { pinned, faults, outcome: last? })
+        let outcome = last?;
+        let is_whole = pinned
+            .iter()
+            .zip(&faults)
+            .all(|(pinned, fault)| self.is_whole(pinned, fault, &outcome));
+        Some(PinnedRun { pinned, faults, outcome, is_whole })
+    }
+
+    fn is_whole(&self, pinned: &PinnedFault, fault: &Fault, run: &Outcome) -> bool {
+        let is_same = |it: &&Injected| (it.trigger, it.kind) == (fault.trigger, fault.kind);
+        let Some(injected) = run.injected.iter().find(is_same) else { return false };
+        let has_its_length = match pinned.end {
+            _ if pinned.kind != Kind::Pause || self.search.seeds.long_pauses => true,
+            End::Fixed => injected.lasts_ms >= pinned.lasts_ms,
+            End::Granted(_) | End::BeforeExpiry(_) | End::AfterExpiry(_) | End::NextRequest(_) => {
+                injected.has_ended_as_aimed
+            }
+        };
+        has_its_length && fault.nodes == pinned.nodes
     }
 
     /// The same faults, with the first request moved on to each of the next matches. The unchanged ones come first.
@@ -254,12 +276,14 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
                 if step % 3 == 2 {
                     pinned.iter_mut().for_each(|it| it.lasts_ms = it.lasts_ms.saturating_mul(2));
                 }
-                let Some(PinnedRun { faults, outcome, .. }) = stage.play(&pinned) else { continue };
+                let Some(PinnedRun { faults, outcome, is_whole, .. }) = stage.play(&pinned) else {
+                    continue;
+                };
                 if outcome.problem.is_some() {
                     let outcome = Box::new(outcome);
                     return PinResult::Failed { seed, faults, outcome };
                 }
-                if outcome.injected.len() == pin.faults.len() {
+                if is_whole {
                     result = PinResult::Passed;
                 }
             }

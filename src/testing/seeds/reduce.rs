@@ -58,7 +58,7 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
             return Reduced { faults, outcome, pin: recurs.then_some(pin) };
         };
         reducer.runs_left.set(most_runs);
-        let PinnedRun { pinned, faults, outcome } = reducer.smallest(reducer.narrowest(fewest));
+        let PinnedRun { pinned, faults, outcome, .. } = reducer.smallest(reducer.narrowest(fewest));
         Reduced { faults, outcome, pin: Some(Pin { seed, faults: pinned }) }
     }
 
@@ -97,8 +97,7 @@ struct Reducer<'a, F> {
 
 impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Reducer<'_, F> {
     fn is_like(&self, run: &PinnedRun) -> bool {
-        run.outcome.problem.as_ref().is_some_and(self.is_same)
-            && run.outcome.injected.len() == run.pinned.len()
+        run.is_whole && run.outcome.problem.as_ref().is_some_and(self.is_same)
     }
 
     fn fails(&self, pinned: &[PinnedFault]) -> Option<PinnedRun> {

@@ -17,6 +17,8 @@ pub(super) struct Sent {
     /// `acquire`, `renew` and `release`, each to all nodes at once.
     pub(super) name: Arc<str>,
     pub(super) is_from_client: bool,
+    /// How long Leasehold's client waits for the reply. The timeouts of other clients are hidden.
+    pub(super) timeout_ms: Option<u64>,
 }
 
 /// Requests that play the same part. A `SET` that was denied is followed by another `SET`, and the one that was

@@ -85,6 +85,7 @@ pub(super) struct Run {
     pub(super) injector: Injector,
     /// How long a message takes at most without a fault.
     pub(super) calm_us: u64,
+    pub(super) guard_ms: u64,
     pub(super) data: OnceLock<DataServer>,
     #[cfg(all(unix, feature = "testing-data"))]
     pub(super) sockets: Arc<super::sockets::Sockets>,
@@ -184,6 +185,7 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
             node_links: OnceLock::new(),
             unsupported: Arc::default(),
             calm_us,
+            guard_ms: super::limits::guard_ms(&self.config),
             data: OnceLock::new(),
             #[cfg(all(unix, feature = "testing-data"))]
             sockets: Arc::clone(&self.sockets),

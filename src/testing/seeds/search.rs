@@ -155,7 +155,9 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
             };
             let reduced = self.reduce(seed, &is_same, &calm, faults.to_vec(), outcome.clone());
             announce_last_run(seed);
-            Some((recurs(&reduced.outcome, &reduced.faults)?, reduced.pin))
+            // In a run without any request, a fault has none to be stated by.
+            let pin = reduced.pin.filter(|pin| pin.to_string().parse::<Pin>().is_ok());
+            Some((recurs(&reduced.outcome, &reduced.faults)?, pin))
         });
         let reduced = reduced.flatten();
         let (injected, is_reduced) = (outcome.injected.len(), reduced.is_some());

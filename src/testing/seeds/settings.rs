@@ -90,8 +90,8 @@ impl Seeds {
         self
     }
 
-    /// Switches one kind of fault off; call it again for another. Each seed keeps its other faults, and
-    /// a pass lists the kinds that were left out.
+    /// Switches one kind of fault off; call it again for another. Each seed keeps its other random faults,
+    /// and a pass lists the kinds that were left out.
     pub fn without(mut self, kind: FaultKind) -> Seeds {
         self.left_out.insert(kind);
         self

@@ -100,6 +100,23 @@ fn a_pin_keeps_the_promises_of_the_settings() {
         use FaultKind::{Delay, Drift, Partition, Restart};
         [Delay, Drift, Partition, Restart].into_iter().fold(seeds(5).pin(pause), Seeds::without)
     };
-    assert_eq!(alone(only_pauses(), main).unwrap().played_pins(), 1);
+    assert_eq!(alone(only_pauses(), main).unwrap().played_pins(), 0, "the pause was cut short");
     assert_fails(alone(only_pauses().long_pauses(true), main), "Pin 1 failed");
+}
+
+#[test]
+#[cfg(feature = "testing-data")]
+fn a_pin_holds_up_no_data_if_the_test_has_switched_that_off() {
+    let main = |process: Process| async move {
+        let mut data = process.redis().await;
+        Ok(redis::cmd("PSETEX").arg(("lock", 2_000, 1)).exec_async(&mut data).await?)
+    };
+    for pin in [
+        "v1 seed 0; hold request, at PSETEX lock, on 0, for 5000 ms",
+        "v1 seed 0; cut off, at PSETEX lock, on 0 data, for 5000 ms",
+    ] {
+        assert_fails(alone(seeds(3).pin(pin), main), "Pin 1 failed");
+        let coverage = alone(seeds(3).pin(pin).without(FaultKind::SlowData), main).unwrap();
+        assert_eq!(coverage.played_pins(), 0, "{pin}");
+    }
 }

@@ -60,7 +60,7 @@ fn a_process_that_starts_again_is_a_new_holder_under_its_old_name() {
     assert!(coverage.leases() > 2 * coverage.seeds(), "{coverage}");
 }
 
-/// Two processes count under a lock for a second. After that, each round must be quick.
+/// Two processes count under a lock for a second. A TTL later, each round must be quick.
 #[cfg(feature = "testing-data")]
 fn demands_progress(seeds: Seeds, ends_faults: bool) -> Result<Coverage, Failure> {
     use redis::AsyncCommands;
@@ -90,8 +90,7 @@ fn demands_progress(seeds: Seeds, ends_faults: bool) -> Result<Coverage, Failure
         if ends_faults {
             sim.end_faults().await;
         }
-        // Clients connect again, and keys expire.
-        sleep(ms(if ends_faults { 5_000 } else { 0 })).await;
+        sleep(ms(400)).await;
         let _ = calm_since.set(());
         sim.finished().await;
         Ok(())
@@ -103,7 +102,10 @@ fn demands_progress(seeds: Seeds, ends_faults: bool) -> Result<Coverage, Failure
 #[ignore = "slow"]
 fn after_the_end_of_the_faults_every_request_succeeds() {
     assert_fails(demands_progress(seeds(20), false), "no progress");
-    demands_progress(seeds(20), true).unwrap();
+    let long_guard = Client::builder().ttl(ms(400)).max_ttl(ms(8_000));
+    let restart = "v1 seed 0; restart without data, at acquire a, on 0 1 2, for 50 ms";
+    let coverage = demands_progress(seeds(20).client(long_guard).pin(restart), true).unwrap();
+    assert_eq!(coverage.played_pins(), 1);
 }
 
 #[test]
