@@ -107,6 +107,7 @@ pub(super) struct State {
     /// Whether the test has called `Sim::end_faults`.
     pub(super) are_faults_over: bool,
     pub(super) sent: Vec<Sent>,
+    #[cfg_attr(not(feature = "testing-data"), expect(dead_code, reason = "no data server"))]
     pub(super) names: Names,
     pub(super) work: Work,
     pub(super) data_requests: usize,

@@ -98,7 +98,8 @@ fn a_pass_names_the_requests_that_no_fault_has_reached() {
 fn a_cell_whose_event_never_comes_does_not_count() {
     use FaultKind::{Partition, Pause};
     let main = |process: Process| async move {
-        Ok(drop(process.redis().await.pset_ex::<_, _, ()>("lock", 1, TTL_MS).await))
+        let _ = process.redis().await.pset_ex::<_, _, ()>("lock", 1, TTL_MS).await;
+        Ok(())
     };
     let coverage = alone(seeds(40).without(Partition).without(Pause), main).unwrap();
     // The test ends with its timeout, so only the two holds that end before that meet their event.
