@@ -7,7 +7,8 @@ mod checker;
 
 use leasehold_world::calm::Calm;
 use leasehold_world::{
-    Named, Property, PropertySet, Scope, ScopeError, Settings, Trace, counted, failure_of,
+    LockFailure, Named, Property, PropertySet, Scope, ScopeError, Settings, Trace, counted,
+    failure_of,
 };
 use serde::Serialize;
 
@@ -131,6 +132,8 @@ pub struct Verdict {
     pub is_cut_short: bool,
     /// Whether the clocks are known to cause an error, which a simulation may be too short to show.
     is_failed_by_clocks: bool,
+    /// The errors that the real program has shown, and that no search can.
+    pub known_errors: Vec<LockFailure>,
 }
 
 impl Verdict {
@@ -194,10 +197,22 @@ impl Verdict {
         }
     }
 
+    /// Fails the check if the real program has shown an error that no field can state.
+    pub fn add_known_errors(&mut self, description: &Description) {
+        self.known_errors = description.known_errors();
+        self.unchecked.extend(self.known_errors.iter().map(|failure| {
+            format!(
+                "`init` saw the program fail with {0}, which no field can state. Fix the program and remove \
+                 the name from `found`, or accept it with allow = [\"{0}\"] in [properties]",
+                failure.id()
+            )
+        }));
+    }
+
     /// The verdict, if nothing more is searched.
     pub fn status(&self) -> Status {
         let has_error = self.violations.iter().any(|it| it.severity == Severity::Error);
-        Status::of(has_error, &self.unchecked, self.truncated)
+        Status::of(has_error || !self.known_errors.is_empty(), &self.unchecked, self.truncated)
     }
 
     /// A sentence for each failure that the policy denies, but that was not tested.
@@ -419,8 +434,8 @@ pub fn needless(names: &[String]) -> Option<String> {
 pub fn fewer_servers(trace: &Trace, nodes: u8) -> Option<String> {
     match trace.scope.config.nodes() {
         shown if shown >= nodes => None,
-        1 => Some(format!("One server stands for all {nodes}.")),
-        shown => Some(format!("{shown} servers stand for all {nodes}.")),
+        1 => Some(format!("All {nodes} servers can act like this one.")),
+        shown => Some(format!("All {nodes} servers can act like these {shown}.")),
     }
 }
 

@@ -53,6 +53,9 @@ pub(crate) struct Outcome {
     /// Whether searches were left out or reduced after an error.
     #[serde(skip)]
     pub(crate) is_cut_short: bool,
+    /// The errors that the real program has shown, and that no search can.
+    #[serde(skip)]
+    known_errors: Vec<LockFailure>,
     #[serde(skip)]
     status: Status,
     #[serde(skip)]
@@ -77,6 +80,7 @@ impl Outcome {
             scope: verdict.idle_denials(policy),
             short_scope: if passed { verdict.idle_denials(policy) } else { Vec::new() },
             properties: verdict.properties,
+            known_errors: verdict.known_errors.clone(),
             status: verdict.status(),
             ..Outcome::default()
         }
@@ -92,7 +96,9 @@ impl Outcome {
             allowed_cautions: description.allowed_cautions(),
             has_gaps: description.has_gaps(),
             not_observed: description.not_observed.clone(),
-            guesses: description.guesses().filter(|_| verdict.status() == Status::Fails),
+            guesses: description
+                .guesses()
+                .filter(|_| verdict.violations().iter().any(|it| it.severity == Severity::Error)),
             ruled_out: PropertySet::ALL.filter(|it| description.rules_out(*it)).collect(),
             is_home_made: description.library == Library::Custom,
             ..Outcome::new(verdict, &description.policy, Some(&description.lines))
@@ -250,19 +256,26 @@ impl Outcome {
         if absent.is_empty() { "an error".to_owned() } else { absent.join(" or ") }
     }
 
-    /// Ends a report with the commands for its first error, because a terminal and the log of a job show the end. Of
-    /// several files, it first names those that do not pass.
+    /// Ends a report with the files that do not pass, their errors, and the commands for the first of those, because a
+    /// terminal and the log of a job show the end.
     pub(crate) fn add_ending<T: Serialize>(outcomes: &[&Outcome], report: &mut Report<T>) {
         let failed = || outcomes.iter().filter(|it| !it.passed);
-        for outcome in failed().filter(|_| outcomes.len() > 1) {
+        for outcome in failed().filter(|it| outcomes.len() > 1 || it.status == Status::Fails) {
+            let searched = outcome.with(Severity::Error).map(|it| it.named.failure);
             let errors =
-                Vec::from_iter(outcome.with(Severity::Error).map(|it| it.named.failure.id()));
+                Vec::from_iter(searched.chain(outcome.known_errors.clone()).map(LockFailure::id));
             let reason = if errors.is_empty() { "see above".to_owned() } else { errors.join(", ") };
             report.item(format!("{} {}: {reason}", printable(&outcome.file), outcome.verdict()));
         }
         let shown =
             failed().flat_map(|it| &it.findings).filter(|it| it.severity != Severity::Harmless);
-        let Some(worst) = shown.min_by_key(|finding| finding.severity) else { return };
+        let worst = shown.min_by_key(|finding| finding.severity);
+        if let Some(known) = failed().flat_map(|it| &it.known_errors).next()
+            && worst.is_none_or(|finding| finding.severity != Severity::Error)
+        {
+            return report.text(known.hint());
+        }
+        let Some(worst) = worst else { return };
         report.text(worst.named.root().hint());
         let steps = worst.next_steps();
         if worst.severity == Severity::Error && !steps.is_empty() {

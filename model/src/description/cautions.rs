@@ -71,24 +71,13 @@ impl Caution {
         self.name.replace(' ', "_")
     }
 
-    /// Reads the list `found`.
-    pub(super) fn of_found_errors(file: &Field<'_>) -> Result<Option<Caution>> {
-        let list = file.get("found");
-        let id = |item: &Field<'_>| {
-            let failure = item.as_str().and_then(LockFailure::named).map(LockFailure::id);
-            failure
-                .ok_or_else(|| item.invalid("is no failure; `leasehold explain` lists their names"))
-        };
-        let ids = list.items()?.iter().flatten().map(id).collect::<Result<Vec<_>>>()?;
+    pub(super) fn of_found_errors(found: &[LockFailure], line: usize) -> Option<Caution> {
+        let ids = Vec::from_iter(found.iter().map(|failure| failure.id()));
         let text = format!(
             "`init` saw the program fail with {}. Remove `found` when `leasehold test` passes",
             ids.join(", ")
         );
-        Ok((!ids.is_empty()).then(|| Caution {
-            name: "found in the program",
-            line: list.line(),
-            text,
-        }))
+        (!ids.is_empty()).then_some(Caution { name: "found in the program", line, text })
     }
 
     pub(super) fn of_unchecked_retries(retries: &Field<'_>) -> Caution {
@@ -191,7 +180,7 @@ impl Description {
         let risks = self.library.preset().risks.iter().map(|risk| Caution {
             name: "left out of the model",
             line: self.lines.library,
-            text: format!("not checked, and can give two holders: {risk}"),
+            text: format!("the verdict assumes that your code avoids this trap: {risk}"),
         });
         self.assumed_values
             .iter()

@@ -5,6 +5,7 @@ mod cautions;
 mod clocks;
 mod contradictions;
 mod fields;
+mod found;
 mod home_made;
 mod identify;
 mod lifecycle;
@@ -132,6 +133,8 @@ pub struct Description {
     assumed_values: Option<Caution>,
     /// The fields that have their unsafe value only because `init` could not observe them.
     pub not_observed: Vec<String>,
+    /// The errors that `init` has seen in the program.
+    found: Vec<LockFailure>,
     /// What the file says about the program, and no search covers.
     gaps: Vec<Caution>,
 }

@@ -81,7 +81,8 @@ impl FromStr for Description {
         let calls = file.get("calls");
         let changes = super::calls::read(&calls, library, &faults, &mut settings)?;
         let mut contradictions = Vec::new();
-        let mut gaps = Vec::from_iter(Caution::of_found_errors(&file)?);
+        let found = super::found::read(&file.get("found"))?;
+        let mut gaps = Vec::from_iter(Caution::of_found_errors(&found, file.get("found").line()));
         if let Some(tasks) = &mut settings.tasks {
             contradictions = super::contradictions::settle(&file, settings.work_ends, tasks)?;
             super::lifecycle::ensure_fits(&lifecycle, tasks, settings.work_ends)?;
@@ -106,7 +107,8 @@ impl FromStr for Description {
             assumed_values: Caution::of_assumed_values(&file)?,
             not_observed: listed_fields(&file, "not_observed")?,
             gaps,
-            policy: policy(&file.get("properties"), preset)?,
+            policy: policy(&file.get("properties"), preset, &found)?,
+            found,
             lines: Lines {
                 library: file.get("library").line(),
                 nodes: file.get("nodes").line(),
@@ -308,7 +310,7 @@ fn faults(field: &Field<'_>, settings: &Settings) -> Result<Vec<Fault>> {
     Ok(faults)
 }
 
-fn policy(table: &Field<'_>, preset: &'static Preset) -> Result<Policy> {
+fn policy(table: &Field<'_>, preset: &'static Preset, found: &[LockFailure]) -> Result<Policy> {
     table.has_only(&["deny", "allow"])?;
     let caution = |item: &Field<'_>| Caution::id_of(item.as_str().unwrap_or_default());
     let deny = table.get("deny").items()?.unwrap_or_default();
@@ -317,7 +319,15 @@ fn policy(table: &Field<'_>, preset: &'static Preset) -> Result<Policy> {
     }
     let mut allow = table.get("allow").items()?.unwrap_or_default();
     let allowed_cautions = allow.iter().filter_map(caution).collect();
-    allow.retain(|item| caution(item).is_none());
+    let failure = |item: &Field<'_>| LockFailure::named(item.as_str()?);
+    let allowed_by_name = allow.iter().filter_map(failure).collect();
+    // Only the list `found` can have such a failure, and no property stands for it.
+    let is_only_found = |item: &Field<'_>| {
+        failure(item).is_some_and(|failure| {
+            found.contains(&failure) && !super::found::can_be_stated(failure)
+        }) && Property::all_named(item.as_str().unwrap_or_default()).next().is_none()
+    };
+    allow.retain(|item| caution(item).is_none() && !is_only_found(item));
     let denied = properties(&deny, &[])?;
     let allowed = properties(&allow, &Caution::KINDS.map(|(id, _)| id))?;
     if let Some(both) = allowed.iter().find(|property| denied.contains(property)) {
@@ -328,6 +338,7 @@ fn policy(table: &Field<'_>, preset: &'static Preset) -> Result<Policy> {
         limits: preset.limits.clone(),
         denied,
         allowed,
+        allowed_by_name,
         allowed_cautions,
         hides_steps: true,
         one_try: preset.one_try.as_deref(),

@@ -40,6 +40,8 @@ pub struct Policy {
     /// The properties that the file wants to hold, whatever violates them.
     pub denied: Vec<Property>,
     pub(super) allowed: Vec<Property>,
+    /// The failures that `allow` names, also those for which no property stands.
+    pub(super) allowed_by_name: Vec<LockFailure>,
     /// The identifiers of the cautions that the file accepts.
     pub(super) allowed_cautions: Vec<&'static str>,
     pub(super) hides_steps: bool,

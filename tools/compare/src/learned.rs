@@ -182,7 +182,7 @@ fn text(fields: &[Observation], errors: &BTreeSet<&str>, library: Library) -> St
         (
             "found",
             Vec::from_iter(errors.iter().copied()),
-            "The program has these errors, so `check` says at best \"partly checked\". Remove them when `leasehold test` passes.",
+            "The program has these errors, so `check` fails, or says \"partly checked\". Remove them when `leasehold test` passes.",
         ),
     ];
     for (name, items, comment) in lists.iter().filter(|(_, items, _)| !items.is_empty()) {

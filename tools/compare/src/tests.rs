@@ -273,3 +273,18 @@ fn every_contradiction_has_a_field_and_check_never_rules_out_what_it_reports() {
         }
     }
 }
+
+/// `check` fails a file whose list `found` has an error that no field can state, so the two must agree on those.
+#[test]
+fn an_error_is_known_to_check_if_no_field_is_suspected_of_it() {
+    let text = "library = 'custom'\nttl = '8s'\nlifecycle.work_ends = 'never'\n";
+    let file = DescriptionFile::new(text.parse().unwrap(), text);
+    for hazard in Hazard::ALL {
+        let rule = rules::rule(*hazard, false, &file);
+        let has_field =
+            rule.is_ok_and(|rule| !rule.confirms.is_empty() || rule.suspects != [rules::LIBRARY]);
+        let listing: leasehold_model::description::Description =
+            format!("{text}found = ['{}']", hazard.name()).parse().unwrap();
+        assert_eq!(listing.known_errors().is_empty(), has_field, "{}", hazard.name());
+    }
+}

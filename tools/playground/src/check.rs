@@ -14,7 +14,8 @@ use crate::{Error, Reply};
 /// Runs all searches of a description, and sends what is known after each.
 pub(crate) fn check(description: &Description, max_states: usize) -> Result<Outcome, Error> {
     verdict::ensure_checkable(description).map_err(Error::invalid)?;
-    let found = verdict::check(description, &BreadthFirst { description, max_states })?;
+    let mut found = verdict::check(description, &BreadthFirst { description, max_states })?;
+    found.add_known_errors(description);
     let ticks = verdict::ticks(&description.mapping());
     let faults = verdict::faults(&found.searches);
     let needless = verdict::needless(&found.needless).map_or(String::new(), |text| text + " ");

@@ -96,7 +96,8 @@ pub(super) fn check(
     limits: &Limits,
     quiet: bool,
 ) -> Result<Checked, Failure> {
-    let found = verdict::check(description, &LimitedSearcher::new(limits, quiet))?;
+    let mut found = verdict::check(description, &LimitedSearcher::new(limits, quiet))?;
+    found.add_known_errors(description);
     let mut outcome = Outcome::of_description(&found, description);
     let mapping = description.mapping();
 
