@@ -6,7 +6,8 @@ const HOME_MADE: &str = "library = 'custom'\nttl = '8s'\nrenew_every = '2s'\n\
     options = { token = 'unique', acquire = 'set_nx_px', renewal = 'compare', release = 'compare', cancel = 'waits' }\n";
 const JOINS: &str = "lifecycle.stop = ['cancel', 'join', 'release']\n";
 const IN_TIME: &str = "lifecycle.work_ends = 'at_expiry'\n";
-const WAITS: &str = "lifecycle.work_ends = 'on_failure'\ncalls = { work_during_renewal = 'waits', late_reply = 'rejected' }\n";
+const WAITS: &str = "lifecycle.work_ends = 'on_failure'\ncalls = { work_during_renewal = 'waits', late_reply = 'rejected' }\n\
+    timeouts.acquire = '1s'\n";
 
 fn lock(fields: &[&str]) -> Folder {
     Folder::with("lock.toml", fields.concat())
@@ -58,11 +59,11 @@ fn a_holder_in_between_is_rated_by_its_cause() {
 #[ignore = "slow"]
 fn what_no_search_covers_keeps_a_file_from_passing() {
     lock(&[HOME_MADE, JOINS, IN_TIME]).expect("check lock.toml", 0, "lock.toml passes");
-    let found = lock(&[HOME_MADE, JOINS, IN_TIME, "found = ['needs_all_nodes']"]);
+    let found = lock(&[HOME_MADE, JOINS, IN_TIME, "found = ['works_after_expiry']"]);
     for command in ["check lock.toml", "sim lock.toml"] {
         let output = found.run(command, 0);
         assert!(
-            output.contains("partly checked") && output.contains("needs_all_nodes"),
+            output.contains("partly checked") && output.contains("works_after_expiry"),
             "{output}"
         );
     }
@@ -78,6 +79,48 @@ fn what_no_search_covers_keeps_a_file_from_passing() {
         1,
         "deleted_by_late_cleanup",
     );
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_error_of_the_program_that_no_field_states_fails_until_it_is_allowed() {
+    let found = "found = ['needs_all_nodes', 'key_left', 'no_ttl']\n";
+    for (allowed, code, ending) in [
+        (
+            "",
+            1,
+            "lock.toml FAILS: needs_all_nodes, key_left More: leasehold explain needs_all_nodes",
+        ),
+        ("'needs_all_nodes'", 1, "lock.toml FAILS: key_left More"),
+        ("'needs_all_nodes', 'key_left'", 0, "lock.toml partly checked"),
+        ("'found_in_the_program'", 0, "lock.toml partly checked"),
+    ] {
+        let allow = format!("properties.allow = [{allowed}]");
+        lock(&[HOME_MADE, JOINS, IN_TIME, found, &allow]).expect("check lock.toml", code, ending);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_first_wait_of_work_that_waits_begins_at_the_grant() {
+    let waits = WAITS.replace("timeouts.acquire = '1s'", "timeouts.command = '1s'");
+    for renewer in ["'extend'", "'wait', 'extend'", "'sleep', 'extend'"] {
+        // The TTL is 8 s, and the first renewal comes 2 s after the grant.
+        for (timeout, code, text) in [(5, 0, "lock.toml passes"), (7, 1, "works_after_expiry")] {
+            let fields =
+                format!("timeouts.acquire = '{timeout}s'\nlifecycle.renewer = [{renewer}]");
+            lock(&[HOME_MADE, JOINS, &waits, &fields]).expect("check lock.toml", code, text);
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_margin_ends_no_key_under_work_that_waits() {
+    let slow =
+        HOME_MADE.replace("'2s'", "'4s'") + &WAITS.replace("acquire = '1s'", "command = '3s'");
+    let fields = "lifecycle.renewer = ['wait', 'extend']\nclocks.margin = '2500ms'";
+    lock(&[&slow, JOINS, fields]).expect("check lock.toml", 0, "lock.toml passes");
 }
 
 #[test]
@@ -107,7 +150,7 @@ fn a_backoff_that_ignores_the_stop_needs_a_join() {
 fn no_pass_denies_what_a_warning_beside_it_says() {
     let output = lock(&[HOME_MADE, JOINS, IN_TIME]).run("check lock.toml", 0);
     assert!(
-        output.contains("can give two holders") && !output.contains("gives two holders"),
+        output.contains("avoids this trap") && !output.contains("gives two holders"),
         "{output}"
     );
     lock(&[HOME_MADE, JOINS, IN_TIME, "found = ['two_holders']"]).expect(

@@ -100,7 +100,7 @@ fn a_seed_keeps_its_servers_only_if_they_matter() {
     for fault in ["faults = ['amnesia']", "clocks.jump = '7s'"] {
         let racy = CAREFUL.replace("'join', ", "");
         let folder = Folder::with("lock.toml", format!("library = 'go-redsync'\n{racy}{fault}"));
-        folder.expect("sim lock.toml", 1, "One server stands for all 3.");
+        folder.expect("sim lock.toml", 1, "All 3 servers can act like this one.");
         assert_eq!(nodes_in(&folder, "lock-sim-held_without_majority"), 3, "{fault}");
         assert_eq!(nodes_in(&folder, "lock-sim-renewal_after_own_release"), 1, "{fault}");
     }
@@ -120,7 +120,7 @@ fn an_assumed_end_of_the_work_is_only_partly_checked() {
 const WAITING: &str = "library = 'custom'\nnodes = 3\nttl = '10s'\nrenew_every = '3s'\n\
     lifecycle = { stop = ['cancel', 'join', 'release'], work_ends = 'on_failure' }\n\
     options = { token = 'unique', acquire = 'set_nx_px', renewal = 'compare', release = 'compare', \
-    cancel = 'waits' }\ncalls.work_during_renewal = 'waits'\n";
+    cancel = 'waits' }\ncalls.work_during_renewal = 'waits'\ntimeouts.acquire = '3s'\n";
 
 #[test]
 #[ignore = "slow"]
@@ -144,15 +144,12 @@ fn two_holders_on_several_servers_are_found_without_rivals() {
 #[test]
 #[ignore = "slow"]
 fn the_remedies_for_work_that_waits_give_a_file_that_passes() {
-    let folder = Folder::with("lock.toml", WAITING);
-    folder.expect("check lock.toml", 1, "late_reply = \"rejected\" in [calls]");
-    let rejecting = format!("{WAITING}calls.late_reply = 'rejected'\n");
-    folder.write("lock.toml", &rejecting);
-    folder.expect("check lock.toml", 0, "lock.toml passes");
-
-    let paused = rejecting + "faults = ['pause']\n";
-    folder.write("lock.toml", &paused);
     let remedy = "work_ends = \"at_expiry\", and work_during_renewal = \"runs\" in [calls]";
+    let folder = Folder::with("lock.toml", WAITING);
+    folder.expect("check lock.toml", 1, remedy);
+
+    let paused = format!("{WAITING}calls.late_reply = 'rejected'\nfaults = ['pause']\n");
+    folder.write("lock.toml", &paused);
     folder.expect("check lock.toml", 1, remedy);
     let fixed =
         paused.replace("on_failure", "at_expiry").replace("renewal = 'waits'", "renewal = 'runs'");

@@ -58,6 +58,8 @@ const CHOICES: [Choice; 11] = [
         lock.calls.renews_silently = value == "never";
     }),
     ("work_during_renewal", &["runs", "waits"], |lock, value| {
+        // A library's own function knows how much of its lease is left. The file cannot say that, so take the worse case.
+        lock.calls.waits_from_grant = value == "waits" && !lock.calls.suspends_work;
         lock.calls.suspends_work = value == "waits";
     }),
 ];

@@ -99,6 +99,16 @@ fn change(
         _ if has_lost_data => {
             "In the description, that turns the fault \"amnesia\" into \"crash\"."
         }
+        // The cause that the trace shows comes before any other weakness of the lock.
+        _ if named.cause == Some(LockFailure::ReleasedByFailedRenewal)
+            && scope.tasks().library.is_some() =>
+        {
+            "In the description: renewal_releases = \"never\" in [calls]"
+        }
+        _ if named.cause == Some(LockFailure::ReleasedByFailedRenewal) => {
+            "This library's function `using` does no work during a renewal. To check that, remove \
+             [lifecycle] and renew_every."
+        }
         _ if changes_others && (calls.renews_any_value || calls.releases_any_value) => {
             "In the description: token = \"unique\", renewal = \"compare\", release = \"compare\""
         }
@@ -109,13 +119,10 @@ fn change(
             "Run the work in with_lock, or end it when the guard's lost() returns. In the \
              description: work_ends = \"at_expiry\""
         }
-        Property::WorkExclusion if is_described_as_waiting && calls.accepts_late_replies => {
-            "Or reject a grant that arrives after its lease has ended. In the description: \
-             late_reply = \"rejected\" in [calls]"
-        }
         // A file cannot have at_expiry together with work that waits.
         Property::WorkExclusion if is_described_as_waiting => {
-            "In the description: work_ends = \"at_expiry\", and work_during_renewal = \"runs\" in \
+            "Waiting for each renewal is not enough, because a slow reply or a pause delays the next \
+             one. In the description: work_ends = \"at_expiry\", and work_during_renewal = \"runs\" in \
              [calls]"
         }
         Property::WorkExclusion => "In the description: work_ends = \"at_expiry\"",
@@ -151,15 +158,6 @@ fn change(
         Property::MajoritySuffices if !is_ours => {
             "In the description: command in [timeouts], or acquire_waits_for and renewal_waits_for = \
              \"majority\" in [calls]"
-        }
-        _ if named.cause == Some(LockFailure::ReleasedByFailedRenewal)
-            && scope.tasks().library.is_some() =>
-        {
-            "In the description: renewal_releases = \"never\" in [calls]"
-        }
-        _ if named.cause == Some(LockFailure::ReleasedByFailedRenewal) => {
-            "This library's function `using` does no work during a renewal. To check that, remove \
-             [lifecycle] and renew_every."
         }
         Property::RenewalsRetried if scope.tasks().on_error.is_some() => {
             "In the description: on_failure and on_error = \"stop\" or \"continue\""

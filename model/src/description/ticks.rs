@@ -109,12 +109,19 @@ fn is_read(settings: &Settings, field: &str) -> bool {
     }
 }
 
-/// Whether the second renewal, and the timeout of the first, come before the lease ends.
-fn fits_in_lease(settings: &Settings) -> [bool; 2] {
+/// Whether the second renewal, the timeout of the first, and the first one after the slowest grant come before the
+/// lease ends.
+fn fits_in_lease(settings: &Settings) -> [bool; 3] {
     let timeout =
         if is_joined(settings) { Some(settings.node_timeout) } else { settings.renewal_timeout };
-    [Some(settings.renew_every), timeout].map(|after| {
-        let fits = |after| settings.renew_every + after < settings.validity();
+    let calls = settings.tasks.as_ref().map(|tasks| &tasks.calls);
+    let waiting = calls.filter(|calls| calls.waits_from_grant);
+    let slowest_grant =
+        waiting.filter(|it| !it.acquire_never_times_out).map(|_| settings.node_timeout);
+    // Work that waits for its renewals reads no clock, so no margin ends it before its key.
+    let lease = if waiting.is_some() { settings.ttl } else { settings.validity() };
+    [Some(settings.renew_every), timeout, slowest_grant].map(|after| {
+        let fits = |after| settings.renew_every + after < lease;
         renews(settings) && after.is_some_and(fits)
     })
 }

@@ -253,9 +253,12 @@ pub struct Calls {
     #[serde(skip_serializing_if = "is_zero")]
     pub hangs_on_ties: bool,
     /// The work rests from the moment the renewer wakes up until a renewal has succeeded. The first one is due
-    /// counted from the request, however slow the grant was.
+    /// counted from the request, however slow the grant was, as in a library that knows how much of its lease is left.
     #[serde(skip_serializing_if = "is_zero")]
     pub suspends_work: bool,
+    /// With `suspends_work`: the first renewal is due counted from the grant, as in a program that only then starts to wait.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub waits_from_grant: bool,
     /// Nobody is told if a renewal does not find its key.
     #[serde(skip_serializing_if = "is_zero")]
     pub renews_silently: bool,

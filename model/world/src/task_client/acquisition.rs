@@ -37,7 +37,8 @@ impl<I: WorldTime> TaskClient<I> {
             self.valid_until = until;
             if self.renewer == Renewer::Off {
                 self.renewer = Renewer::Waiting;
-                let from = if calls.suspends_work { round.t0 } else { now };
+                let counts_from_request = calls.suspends_work && !calls.waits_from_grant;
+                let from = if counts_from_request { round.t0 } else { now };
                 self.timer_at = from.plus(scope.settings().renew_every);
             }
             action.report = (!is_abandoned).then_some(Report::Acquired { valid_until: until });
