@@ -568,8 +568,13 @@ fn every_warning_has_a_name_that_can_be_allowed() {
     };
     let names = annotations();
     // This lock cannot have these. `clock_skew`, `test_init` and `premises` test them.
-    let elsewhere =
-        ["margin_not_kept", "assumed_values", "found_in_the_program", "retries_not_checked"];
+    let elsewhere = [
+        "margin_not_kept",
+        "assumed_values",
+        "found_in_the_program",
+        "retries_not_checked",
+        "ticker_from_request",
+    ];
     let kinds = leasehold_model::description::Caution::KINDS.into_iter();
     for (id, _) in kinds.filter(|(id, _)| !elsewhere.contains(id)) {
         assert!(names.iter().any(|name| name == id), "{names:?}");

@@ -104,7 +104,7 @@ fn an_error_of_the_program_that_no_field_states_fails_until_it_is_allowed() {
 #[ignore = "slow"]
 fn the_first_wait_of_work_that_waits_begins_at_the_grant() {
     let waits = WAITS.replace("timeouts.acquire = '1s'", "timeouts.command = '1s'");
-    for renewer in ["'extend'", "'wait', 'extend'", "'sleep', 'extend'"] {
+    for renewer in ["'wait', 'extend'", "'sleep', 'extend'"] {
         // The TTL is 8 s, and the first renewal comes 2 s after the grant.
         for (timeout, code, text) in [(5, 0, "lock.toml passes"), (7, 1, "works_after_expiry")] {
             let fields =
@@ -112,6 +112,18 @@ fn the_first_wait_of_work_that_waits_begins_at_the_grant() {
             lock(&[HOME_MADE, JOINS, &waits, &fields]).expect("check lock.toml", code, text);
         }
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_pass_says_if_it_needs_a_ticker_that_counts_from_the_request() {
+    lock(&[HOME_MADE, JOINS, WAITS]).expect("check lock.toml", 0, "lock.toml passes");
+    let slow = lock(&[HOME_MADE, JOINS, &WAITS.replace("'1s'", "'7s'")]);
+    let output = slow.run("check lock.toml", 0);
+    assert!(
+        output.contains("partly checked") && output.contains("[ticker_from_request]"),
+        "{output}"
+    );
 }
 
 #[test]

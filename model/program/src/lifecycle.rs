@@ -108,7 +108,9 @@ impl Lease {
 
     async fn renewer(self: Arc<Lease>, since: Instant, interval: Duration) -> TestResult {
         let (lifecycle, habits) = (&self.run().description.lifecycle, &self.lock.library.habits);
-        let start = if habits.ticks_from_request { since } else { now() };
+        // The manual leaves the start of the ticker open, unless the work waits for its renewals.
+        let waits = self.run().description.calls.work_during_renewal == WorkDuringRenewal::Waits;
+        let start = if waits || habits.ticks_from_request { since } else { now() };
         let mut ticker = interval_at(start + interval, interval);
         ticker.set_missed_tick_behavior(habits.missed_ticks);
         let mut backoff = None;

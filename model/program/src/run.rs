@@ -1,12 +1,13 @@
 //! One run: starts the clients, sees to it that everything ends, and has the result judged.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use leasehold::testing::{Process, Sim, TestResult};
-use tokio::sync::watch;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
@@ -23,21 +24,27 @@ pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A flag that tasks can wait for.
+/// A flag that tasks can wait for. It is no `watch` channel, which would wake them in an order that no seed decides.
 #[derive(Default)]
-pub(crate) struct Flag(watch::Sender<bool>);
+pub(crate) struct Flag {
+    value: AtomicBool,
+    changed: Notify,
+}
 
 impl Flag {
     pub(crate) fn set(&self, value: bool) {
-        self.0.send_replace(value);
+        self.value.store(value, Ordering::Relaxed);
+        self.changed.notify_waiters();
     }
 
     pub(crate) fn is_set(&self) -> bool {
-        *self.0.borrow()
+        self.value.load(Ordering::Relaxed)
     }
 
     pub(crate) async fn until(&self, value: bool) {
-        let _ = self.0.subscribe().wait_for(|current| *current == value).await;
+        while self.is_set() != value {
+            self.changed.notified().await;
+        }
     }
 
     /// Returns `None` if the flag is set before the future is ready.

@@ -58,8 +58,6 @@ const CHOICES: [Choice; 11] = [
         lock.calls.renews_silently = value == "never";
     }),
     ("work_during_renewal", &["runs", "waits"], |lock, value| {
-        // A library's own function knows how much of its lease is left. The file cannot say that, so take the worse case.
-        lock.calls.waits_from_grant = value == "waits" && !lock.calls.suspends_work;
         lock.calls.suspends_work = value == "waits";
     }),
 ];
@@ -122,6 +120,8 @@ pub(super) fn read(
              [lifecycle] and let the renewer report a loss, or write \"runs\"",
         ));
     }
+    // A renewer that sleeps or waits can only begin to do so once the lock is granted.
+    calls.waits_from_grant = calls.suspends_work && tasks.renewer_pauses();
     tasks.calls = calls;
     tasks.library = table.is_set().then(|| library.name().to_owned());
     transport.name().clone_into(&mut settings.transport);

@@ -2,6 +2,7 @@
 
 use leasehold_failures::{LockFailure, is_same_name};
 use leasehold_protocol::Span;
+use leasehold_world::Settings;
 
 use super::fields::{Field, Result};
 use super::{Description, format_duration};
@@ -22,7 +23,7 @@ pub struct Caution {
 
 impl Caution {
     /// The identifier of each kind, and what it means.
-    pub const KINDS: [(&str, &str); 8] = [
+    pub const KINDS: [(&str, &str); 9] = [
         (
             "contradicting_fields",
             "Two fields of the description cannot both be true. The warning says which one was \
@@ -60,6 +61,12 @@ impl Caution {
              remove the list when `leasehold test` passes.",
         ),
         (
+            "ticker_from_request",
+            "Your work waits for its renewals, so a slow grant must not delay the first. The verdict \
+             assumes that your ticker counts from before the request for the lock. If it starts only \
+             after the grant, make \"wait\" the first step of lifecycle.renewer, and check again.",
+        ),
+        (
             "retries_not_checked",
             "The model has no further tries for an acquisition in two commands, so the verdict is for \
              one try. Acquire with one command, set acquire = \"set_nx_px\", and check again.",
@@ -84,6 +91,21 @@ impl Caution {
         let text = "calls.retries is not checked for the acquisition until acquire = \"set_nx_px\"; further \
                     tries can give two holders";
         Caution { name: "retries not checked", line: retries.line(), text: text.to_owned() }
+    }
+
+    /// The premise of work that waits for a ticker, if a grant can be so slow that it matters when that starts.
+    pub(super) fn of_ticker(field: &Field<'_>, settings: &Settings) -> Option<Caution> {
+        let calls = &settings.tasks.as_ref()?.calls;
+        let waits_for_ticker = field.is_set() && calls.suspends_work && !calls.waits_from_grant;
+        let can_be_too_slow = calls.acquire_never_times_out
+            || settings.node_timeout + settings.renew_every >= settings.ttl;
+        let text = "assumed: the first renewal is due one interval after the request for the lock. If your code \
+                    counts from the grant, make \"wait\" the first step of lifecycle.renewer";
+        (waits_for_ticker && can_be_too_slow).then(|| Caution {
+            name: "ticker from request",
+            line: field.line(),
+            text: text.to_owned(),
+        })
     }
 
     /// Reads the list `assumed`.

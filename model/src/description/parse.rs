@@ -92,6 +92,7 @@ impl FromStr for Description {
                 gaps.push(Caution::of_unchecked_retries(&calls.get("retries")));
             }
         }
+        gaps.extend(Caution::of_ticker(&calls.get("work_during_renewal"), &settings));
         let scope = Scope::new(settings).map_err(|error| locate(&file, &error))?;
         let line_if_set = |field: Field<'_>| field.is_set().then(|| field.line());
         let mut description = Description {

@@ -1,6 +1,7 @@
 //! Maps durations to the few ticks that a search can afford.
 
 use leasehold_protocol::Span;
+use leasehold_world::lifecycle::Tasks;
 use leasehold_world::{Lifecycle, Settings};
 use serde::Serialize;
 
@@ -114,12 +115,13 @@ fn is_read(settings: &Settings, field: &str) -> bool {
 fn fits_in_lease(settings: &Settings) -> [bool; 3] {
     let timeout =
         if is_joined(settings) { Some(settings.node_timeout) } else { settings.renewal_timeout };
-    let calls = settings.tasks.as_ref().map(|tasks| &tasks.calls);
-    let waiting = calls.filter(|calls| calls.waits_from_grant);
-    let slowest_grant =
-        waiting.filter(|it| !it.acquire_never_times_out).map(|_| settings.node_timeout);
-    // Work that waits for its renewals reads no clock, so no margin ends it before its key.
-    let lease = if waiting.is_some() { settings.ttl } else { settings.validity() };
+    let tasks = settings.tasks.as_ref();
+    let delays_renewal =
+        |tasks: &&Tasks| tasks.calls.waits_from_grant && !tasks.calls.acquire_never_times_out;
+    let slowest_grant = tasks.filter(delays_renewal).map(|_| settings.node_timeout);
+    // Work that a file says to wait for its renewals reads no clock, so no margin ends it before its key.
+    let reads_no_clock = tasks.is_some_and(|it| it.calls.suspends_work && it.library.is_some());
+    let lease = if reads_no_clock { settings.ttl } else { settings.validity() };
     [Some(settings.renew_every), timeout, slowest_grant].map(|after| {
         let fits = |after| settings.renew_every + after < lease;
         renews(settings) && after.is_some_and(fits)

@@ -1,7 +1,6 @@
 //! The table `calls` of a description, and fields that contradict each other.
 
 use leasehold_model::description::{Description, Library};
-use leasehold_world::lifecycle::Calls;
 
 const HOME_MADE: &str = "library = 'custom'\nttl = '8s'\noptions = { token = 'unique', \
     acquire = 'set_nx_px', renewal = 'compare', release = 'compare', cancel = 'waits' }\n";
@@ -37,13 +36,7 @@ fn a_home_made_lock_can_have_the_calls_of_every_library() {
         )
         .parse()
         .unwrap();
-        // Only a library's own function counts its first wait from the request.
-        let waits_from_grant = calls.suspends_work;
-        assert_eq!(
-            own.scope.tasks().calls,
-            Calls { waits_from_grant, ..calls.clone() },
-            "{library:?}"
-        );
+        assert_eq!(&own.scope.tasks().calls, calls, "{library:?}");
         assert_eq!(own.scope.ordered(), named.scope.ordered(), "{library:?}");
         assert_eq!(own.connection_faults, named.connection_faults, "{library:?}");
         assert_eq!(Library::of(&own.scope), Some(Library::Custom));

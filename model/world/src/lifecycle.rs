@@ -253,10 +253,10 @@ pub struct Calls {
     #[serde(skip_serializing_if = "is_zero")]
     pub hangs_on_ties: bool,
     /// The work rests from the moment the renewer wakes up until a renewal has succeeded. The first one is due
-    /// counted from the request, however slow the grant was, as in a library that knows how much of its lease is left.
+    /// counted from the request, however slow the grant was.
     #[serde(skip_serializing_if = "is_zero")]
     pub suspends_work: bool,
-    /// With `suspends_work`: the first renewal is due counted from the grant, as in a program that only then starts to wait.
+    /// With `suspends_work`: the first renewal is due counted from the grant, as with a renewer that sleeps.
     #[serde(skip_serializing_if = "is_zero")]
     pub waits_from_grant: bool,
     /// Nobody is told if a renewal does not find its key.
@@ -356,7 +356,7 @@ impl Tasks {
     }
 
     /// Whether the time until a turn counts from the end of the last one. Otherwise, a ticker starts the turns.
-    pub(crate) fn renewer_pauses(&self) -> bool {
+    pub fn renewer_pauses(&self) -> bool {
         matches!(self.renewer.first(), Some(Operation::Sleep | Operation::Wait))
     }
 

@@ -64,8 +64,6 @@ impl Settings {
         // A ticker runs during the call, but the work still runs once after a late reply.
         Some(if tasks.renewer_pauses() {
             latest_reply + self.renew_every
-        } else if tasks.calls.waits_from_grant {
-            latest_reply.max(self.node_timeout + self.renew_every)
         } else {
             latest_reply.max(self.renew_every)
         })

@@ -148,10 +148,7 @@ pub(super) fn seeds_are_the_same_runs(commit: &str) {
     for row in files.read(&format!("{commit}/digests.txt")).lines().skip(1) {
         let (digest, line) = row.split_once(' ').unwrap();
         // The digest of the complete client covers every byte that it sends, and its probes have changed.
-        let is_of_client = line.contains("--client");
-        // The work of this file waits for its renewals, the first of which is now due counted from the grant.
-        let has_corrected_timing = line.contains("726dfce2/calls-2.toml");
-        if is_of_client || has_corrected_timing {
+        if line.contains("--client") {
             continue;
         }
         let (_, simulated) = files.json(line);
