@@ -434,7 +434,7 @@ pub fn needless(names: &[String]) -> Option<String> {
 pub fn fewer_servers(trace: &Trace, nodes: u8) -> Option<String> {
     match trace.scope.config.nodes() {
         shown if shown >= nodes => None,
-        1 => Some(format!("All {nodes} servers can act like this one.")),
+        1 => Some(format!("All {nodes} servers can act like this.")),
         shown => Some(format!("All {nodes} servers can act like these {shown}.")),
     }
 }

@@ -81,10 +81,16 @@ const FORMULAS: [&str; 6] =
 #[test]
 #[ignore = "slow"]
 fn quorums_and_validity_are_only_computed_in_the_protocol() {
-    // The checked properties must be independent of the code that they check. The simulator chooses
-    // clock rates at the limit that the drift allowance covers. A plan is shrunk by halves.
-    let exceptions =
-        ["model/world/src/properties.rs", "sim/src/plan.rs", "sim/client/src/shrink.rs"];
+    // The checked properties, and the program that the model is held against, must be independent of the
+    // code that they check. The simulator chooses clock rates at the limit that the drift allowance covers.
+    // A plan is shrunk by halves.
+    let exceptions = [
+        "model/world/src/properties.rs",
+        "model/program/src/calls.rs",
+        "model/program/src/observation.rs",
+        "sim/src/plan.rs",
+        "sim/client/src/shrink.rs",
+    ];
     for folder in FOLDERS {
         for (name, text) in sources(folder) {
             let is_test = Path::new(&name).iter().any(|folder| folder == "tests");

@@ -261,11 +261,18 @@ impl Outcome {
     pub(crate) fn add_ending<T: Serialize>(outcomes: &[&Outcome], report: &mut Report<T>) {
         let failed = || outcomes.iter().filter(|it| !it.passed);
         for outcome in failed().filter(|it| outcomes.len() > 1 || it.status == Status::Fails) {
-            let searched = outcome.with(Severity::Error).map(|it| it.named.failure);
-            let errors =
-                Vec::from_iter(searched.chain(outcome.known_errors.clone()).map(LockFailure::id));
+            let groups = by_cause(&outcome.findings, |it| (it.severity, it.named));
+            let leading =
+                groups.iter().map(|(it, _)| it).filter(|it| it.severity == Severity::Error);
+            let errors = leading.map(|it| it.named.failure).chain(outcome.known_errors.clone());
+            let errors = Vec::from_iter(errors.map(LockFailure::id));
             let reason = if errors.is_empty() { "see above".to_owned() } else { errors.join(", ") };
-            report.item(format!("{} {}: {reason}", printable(&outcome.file), outcome.verdict()));
+            let line = format!("{} {}: {reason}", printable(&outcome.file), outcome.verdict());
+            if outcomes.len() > 1 {
+                report.item(line);
+            } else {
+                report.text(line);
+            }
         }
         let shown =
             failed().flat_map(|it| &it.findings).filter(|it| it.severity != Severity::Harmless);

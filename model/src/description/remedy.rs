@@ -46,7 +46,7 @@ pub fn remedy(
             "In the description: retries = \"none\" in [calls]".to_owned()
         }
         (LockFailure::DeletedByLateCleanup, _, Some(advice)) => {
-            format!("With this library, {advice}. In the description: tries = 1 in [options]")
+            format!("With this library, {advice}. In the description: options.tries = 1")
         }
         _ => match change(property.for_real_clients(), named, scope, trace) {
             Some(change) => change.to_owned(),
