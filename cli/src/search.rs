@@ -163,13 +163,7 @@ impl Searcher for LimitedSearcher<'_> {
             let cross_check_up_to = if self.cross_checks { control.cross_check_up_to } else { 0 };
             search_case(scope, &Control { progress: &progress, cross_check_up_to, ..*control })
         });
-        let report = report.map_err(|error| Failure::Case { case: name.to_owned(), error })?;
-        Ok(Explored {
-            states: report.unique,
-            truncated: report.truncated,
-            broken: report.seen_broken,
-            unseen: report.unseen,
-        })
+        report.map(Explored::from).map_err(|error| Failure::Case { case: name.to_owned(), error })
     }
 
     fn shortest(

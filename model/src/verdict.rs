@@ -12,11 +12,11 @@ use leasehold_world::{
 };
 use serde::Serialize;
 
-use crate::Unseen;
 use crate::description::{
     Description, Fault, InvalidFile, Policy, Search, Severity, TickMapping, ends_holder_in_between,
     format_duration,
 };
+use crate::{CaseReport, Unseen};
 use checker::Checker;
 
 /// The checker is compiled for no more.
@@ -253,6 +253,17 @@ pub struct Explored {
     pub broken: Vec<Property>,
     /// What never happened.
     pub unseen: Unseen,
+}
+
+impl From<CaseReport> for Explored {
+    fn from(report: CaseReport) -> Explored {
+        Explored {
+            states: report.unique,
+            truncated: report.truncated,
+            broken: report.seen_broken,
+            unseen: report.unseen,
+        }
+    }
 }
 
 /// Runs searches within the limits of its user. `name` is that of the [`Search`].

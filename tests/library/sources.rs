@@ -86,8 +86,7 @@ fn quorums_and_validity_are_only_computed_in_the_protocol() {
     // A plan is shrunk by halves.
     let exceptions = [
         "model/world/src/properties.rs",
-        "model/program/src/calls.rs",
-        "model/program/src/observation.rs",
+        "model/program/src/parse.rs",
         "sim/src/plan.rs",
         "sim/client/src/shrink.rs",
     ];

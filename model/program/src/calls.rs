@@ -91,7 +91,7 @@ impl Lock {
             *tries_left -= 1;
             let sent = now();
             let votes = lock.vote(Purpose::Acquire, it.calls.acquire_waits_for).await;
-            if votes.yes > it.nodes / 2 && !lock.is_rejected_as_late(sent) {
+            if it.is_majority(votes.yes) && !lock.is_rejected_as_late(sent) {
                 return Some((lock, if habits.counts_from_first_try { began } else { sent }));
             }
             let is_last = later_tries == 0;
@@ -116,15 +116,15 @@ impl Lock {
         let (sent, votes, is_refused) = loop {
             let sent = now();
             let votes = self.vote(Purpose::Renewal, it.calls.renewal_waits_for).await;
-            let is_refused = votes.no.len() >= it.nodes.div_ceil(2);
+            let is_refused = it.rules_out_majority(votes.no.len());
             tries_left -= 1;
-            if votes.yes > it.nodes / 2 || tries_left == 0 || is_refused && !habits.retries_refusal
+            if it.is_majority(votes.yes) || tries_left == 0 || is_refused && !habits.retries_refusal
             {
                 break (sent, votes, is_refused);
             }
             sleep(habits.retry_pause).await;
         };
-        let has_majority = votes.yes > it.nodes / 2;
+        let has_majority = it.is_majority(votes.yes);
         let releases = match it.calls.renewal_releases {
             RenewalReleases::Never => false,
             RenewalReleases::OnFailure => !has_majority,
@@ -158,7 +158,6 @@ impl Lock {
         let nodes = run.description.nodes;
         let can_hang = run.description.calls.tied_vote == TiedVote::Hangs
             && matches!(purpose, Purpose::Acquire | Purpose::Renewal);
-        let enough_against = if can_hang { nodes / 2 + 1 } else { nodes.div_ceil(2) };
         let mut answers: FuturesUnordered<_> =
             (0..nodes).map(|node| self.clone().ask(node, purpose)).collect();
         let mut votes = Votes::default();
@@ -168,8 +167,10 @@ impl Lock {
                 Some(reply) => votes.no.push(reply),
                 None => votes.errors += 1,
             }
-            let is_decided =
-                votes.yes > nodes / 2 || votes.no.len() + votes.errors >= enough_against;
+            let (it, against) = (&run.description, votes.no.len() + votes.errors);
+            let is_lost =
+                if can_hang { it.is_majority(against) } else { it.rules_out_majority(against) };
+            let is_decided = it.is_majority(votes.yes) || is_lost;
             if is_decided && waits_for == WaitsFor::Majority {
                 break;
             }

@@ -14,6 +14,7 @@ use redis::{Cmd, cmd};
 use tokio::time::Instant;
 
 use crate::Mishap;
+use crate::parse::Description;
 use crate::run::{locked, now};
 
 /// Names the tries and renewals that belong to one lock object.
@@ -237,7 +238,7 @@ impl Observer {
         })
     }
 
-    pub(crate) fn judge(&self, journal: &Journal, nodes: usize) -> Findings {
+    pub(crate) fn judge(&self, journal: &Journal, description: &Description) -> Findings {
         let mut findings = Findings::new();
         let mut note = |mishap, at, lease, what: &str| {
             let story = || journal.story(at, &format!("lease {lease} {what}"));
@@ -250,7 +251,8 @@ impl Observer {
             } else if latest != Some(lease) {
                 note(Mishap::TwoHolders, at, lease, "works after a later holder");
             }
-            if (0..nodes).filter(|node| journal.may_back(*node, lease, at)).count() <= nodes / 2 {
+            let backing = (0..description.nodes).filter(|node| journal.may_back(*node, lease, at));
+            if !description.is_majority(backing.count()) {
                 note(Mishap::WorksWithoutLease, at, lease, "works without a majority");
             }
         }
@@ -263,7 +265,9 @@ impl Observer {
             let strays: Vec<_> =
                 entries.filter(|index| journal.misses_released_key(*index)).collect();
             // The release alone must have cost the renewal its majority.
-            if let Some(last) = strays.iter().max().filter(|_| strays.len() >= nodes.div_ceil(2)) {
+            if let Some(last) =
+                strays.iter().max().filter(|_| description.rules_out_majority(strays.len()))
+            {
                 let Entry { at, lease, .. } = journal.0[*last];
                 note(Mishap::RenewsAfterRelease, at, lease, "reports its released key as lost");
             }

@@ -97,6 +97,16 @@ pub(crate) struct Calls {
 }
 
 impl Description {
+    /// Whether so many nodes are more than half.
+    pub(crate) fn is_majority(&self, count: usize) -> bool {
+        count > self.nodes / 2
+    }
+
+    /// Whether the other nodes are too few for a majority, if so many are against.
+    pub(crate) fn rules_out_majority(&self, count: usize) -> bool {
+        count >= self.nodes.div_ceil(2)
+    }
+
     /// For how long a client relies on a request that was granted.
     pub(crate) fn validity(&self) -> Duration {
         self.ttl - self.margin

@@ -120,5 +120,5 @@ pub(crate) async fn play(sim: Sim, description: Arc<Description>) -> TestResult<
         });
         sim.finished().await;
     }
-    Ok(run.observer.judge(&journal, run.description.nodes))
+    Ok(run.observer.judge(&journal, &run.description))
 }

@@ -37,7 +37,6 @@ struct Played {
 struct Aiming<'a, F> {
     search: &'a Search<F>,
     seed: u64,
-    lock: Lock,
     limits: Limits<'a>,
     columns: Columns,
     rng: Rng,
@@ -51,12 +50,12 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
         limits: Limits<'_>,
         coverage: &mut Coverage,
     ) -> Result<(), Failure> {
-        let Limits { lock, calm, .. } = limits;
+        let calm = limits.calm;
         let kinds = by_kind(&calm.sent);
         let columns = Columns::new(&self.seeds, calm);
         coverage.aimed.note_usual(kinds.keys(), columns.all.len());
         let rng = Stream::Aim.of(seed);
-        Aiming { search: self, seed, lock, limits, columns, rng, coverage }.play(calm, &kinds)
+        Aiming { search: self, seed, limits, columns, rng, coverage }.play(calm, &kinds)
     }
 
     /// The kinds of request that the test usually sends.
@@ -148,7 +147,7 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Aiming<'_, F> {
         faults
     }
 
-    /// Mostly a likely one.
+    /// Draws a column for a second fault. The likely ones have the better chance.
     fn any_column(&mut self) -> Column {
         let Columns { all, likely } = &self.columns;
         let count = if self.rng.percent(50) { *likely.max(&1) } else { all.len() };
@@ -167,7 +166,7 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Aiming<'_, F> {
         let fault = fault_at(run, number, column, &self.limits, &mut self.rng);
         let Some(fault) = self.limits.restrict(fault) else { return Ok(None) };
         let mut faults = [earlier, &[fault]].concat();
-        let mut outcome = self.search.passes(self.seed, self.lock, &faults)?;
+        let mut outcome = self.search.passes(self.seed, self.limits.lock, &faults)?;
         let is_own = |trigger| trigger == Trigger::Sent(number);
         let injected = outcome.injected.iter().find(|it| is_own(it.trigger));
         let mut is_as_aimed = injected.is_some_and(|it| it.has_ended_as_aimed);
@@ -176,12 +175,13 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Aiming<'_, F> {
             let observed_ms = || injected.and_then(|it| timeout_ms(&outcome, number, it));
             let timeout_ms = run.sent[number].timeout_ms.or_else(observed_ms);
             let timeout_ms = timeout_ms.filter(|ms| *ms <= self.limits.longest_fault_ms());
-            let lasts_ms = timeout_ms.and_then(|ms| ms.checked_sub(ROUND_TRIP_MS + 1));
+            let lasts_ms =
+                timeout_ms.and_then(|ms| ms.checked_sub(ROUND_TRIP_MS)).filter(|ms| *ms > 0);
             is_as_aimed &= lasts_ms.is_some();
             if let Some(lasts_ms) = lasts_ms {
                 self.coverage.aimed.add(&outcome, earlier.len());
-                faults[earlier.len()].lasts_ms = lasts_ms + 1;
-                outcome = self.search.passes(self.seed, self.lock, &faults)?;
+                faults[earlier.len()].lasts_ms = lasts_ms;
+                outcome = self.search.passes(self.seed, self.limits.lock, &faults)?;
             }
         }
         self.coverage.aimed.add(&outcome, earlier.len());
@@ -202,7 +202,7 @@ pub(super) fn timeout_ms(run: &Outcome, number: usize, slow: &Injected) -> Optio
             && matches!(&entry.event, Event::GoesOnWithout(request) if request.sent_ms == slow.at_ms)
     });
     // A task from `tokio::spawn` is not watched, so only the next request of its process shows when it gave up.
-    let is_next = |sent: &&Sent| sent.process == slow.process && !sent.is_from_client;
+    let is_next = |sent: &&Sent| sent.process == slow.process && !sent.is_from_client();
     let next = run.sent.iter().skip(number + 1).find(is_next).filter(|_| run.has_plain_tasks);
     let mut waited_ms = slow.waited_ms.into_iter().chain(next.map(|sent| sent.at_ms - slow.at_ms));
     waited_ms.find(|ms| has_gone_on && *ms < slow.lasts_ms)
@@ -231,7 +231,8 @@ pub(super) fn fault_at(
     };
     let mut nodes = Vec::new();
     let cuts_off = column.kind == Kind::Partition;
-    if run.sent[number].is_from_client || (cuts_off && (run.uses_client || run.node_requests > 0)) {
+    if run.sent[number].is_from_client() || (cuts_off && (run.uses_client || run.node_requests > 0))
+    {
         nodes.extend(0..limits.seeds.nodes);
     }
     if cuts_off && run.data_requests > 0 {

@@ -87,10 +87,7 @@ impl Run {
         let path =
             Path { network: &nodes.network, route: Route::Link(link), server: Some(server), key };
         let at_ms = self.now_ms();
-        self.note_sent(
-            Sent { at_ms, process, name, is_from_client: false, timeout_ms: None },
-            &path,
-        );
+        self.note_sent(Sent { at_ms, process, name, timeout_ms: None }, &path);
         self.hit(Trigger::Data(number), process, &path);
     }
 
@@ -105,7 +102,7 @@ impl Run {
         let route = Route::EachLink(self.state().processes[process].instance.host.seed);
         let path = Path { network: &self.nodes.network, route, server: None, key };
         let (at_ms, timeout_ms) = (self.now_ms(), Some(timeout_ms));
-        self.note_sent(Sent { at_ms, process, name, is_from_client: true, timeout_ms }, &path);
+        self.note_sent(Sent { at_ms, process, name, timeout_ms }, &path);
     }
 
     fn note_sent(self: &Arc<Run>, sent: Sent, path: &Path<'_>) {

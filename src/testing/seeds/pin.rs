@@ -123,7 +123,7 @@ pub(super) fn tied_to_requests(run: &Outcome) -> Vec<Fault> {
         let is_for_sender = request
             .is_some_and(|it| it.process == injected.process || !injected.kind.needs_process());
         let mut nodes = injected.nodes.clone();
-        if injected.kind.hits_one_request() && request.is_some_and(|it| !it.is_from_client) {
+        if injected.kind.hits_one_request() && request.is_some_and(|it| !it.is_from_client()) {
             // The request says which server it is.
             nodes.clear();
         }
@@ -157,8 +157,6 @@ pub(super) struct PinnedRun {
 pub(super) struct Stage<'a, F> {
     pub(super) search: &'a Search<F>,
     pub(super) seed: u64,
-    pub(super) lock: Lock,
-    pub(super) calm: &'a Outcome,
     pub(super) limits: Limits<'a>,
 }
 
@@ -167,7 +165,7 @@ impl<'a, F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Stage<'a, F> {
     pub(super) fn new(search: &'a Search<F>, seed: u64, calm: &'a Outcome) -> Option<Self> {
         let lock = search.lock_of(calm);
         let limits = Limits::new(&search.seeds, &search.config, lock, calm)?;
-        Some(Stage { search, seed, lock, calm, limits })
+        Some(Stage { search, seed, limits })
     }
 
     /// Adds one fault after another, each at a request of the run with those before it. Returns `None` if a
@@ -195,12 +193,12 @@ impl<'a, F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Stage<'a, F> {
         let (mut pinned, mut faults) = (Vec::new(), Vec::<Fault>::new());
         let mut last: Option<Outcome> = None;
         while pinned.len() < count && last.as_ref().is_none_or(|run| run.problem.is_none()) {
-            let run = last.as_ref().unwrap_or(self.calm);
+            let run = last.as_ref().unwrap_or(self.limits.calm);
             let before = faults.last().and_then(|fault| fault.trigger.request());
             let next = fault(pinned.len(), run, before.filter(|it| *it < run.sent.len()))?;
             faults.push(next.aimed_in(run, before, &self.limits)?);
             pinned.push(next);
-            last = Some(self.search.run(self.seed, self.lock, &faults));
+            last = Some(self.search.run(self.seed, self.limits.lock, &faults));
         }
         let outcome = last?;
         let is_whole = pinned
@@ -211,8 +209,7 @@ impl<'a, F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Stage<'a, F> {
     }
 
     fn is_whole(&self, pinned: &PinnedFault, fault: &Fault, run: &Outcome) -> bool {
-        let is_same = |it: &&Injected| (it.trigger, it.kind) == (fault.trigger, fault.kind);
-        let Some(injected) = run.injected.iter().find(is_same) else { return false };
+        let Some(injected) = run.injection_of(fault) else { return false };
         let has_its_length = match pinned.end {
             _ if pinned.kind != Kind::Pause || self.search.seeds.long_pauses => true,
             End::Fixed => injected.lasts_ms >= pinned.lasts_ms,
@@ -231,7 +228,7 @@ impl<'a, F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Stage<'a, F> {
     ) -> Vec<Vec<PinnedFault>> {
         let first = pinned.iter().enumerate().find_map(|(at, it)| Some((at, it.at.as_ref()?)));
         let Some((index, target)) = first else { return vec![pinned.to_vec()] };
-        let count = target.matches(self.calm, None).len().max(1);
+        let count = target.matches(self.limits.calm, None).len().max(1);
         // Many matches are mostly polls, so the steps spread over them.
         let steps = (0..count).step_by(count.div_ceil(most));
         let moved = steps.map(|step| {

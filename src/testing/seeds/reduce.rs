@@ -151,7 +151,8 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Reducer<'_, F> {
 
     /// Single faults from the table: its likeliest columns first, each at a few requests of every kind.
     fn cells(&self) -> Vec<PinnedFault> {
-        let Stage { search, seed, calm, limits, .. } = &self.stage;
+        let Stage { search, seed, limits } = &self.stage;
+        let calm = limits.calm;
         let (kinds, mut rng) = (by_kind(&calm.sent), Stream::Aim.of(*seed));
         let mut faults = Vec::new();
         let columns = Columns::new(&search.seeds, calm).all.into_iter();
@@ -209,7 +210,7 @@ fn holds_within(run: &Outcome, index: usize) -> Vec<Vec<Fault>> {
     let process = wide.process.unwrap_or(run.sent[anchor].process);
     let during = run.sent.iter().enumerate().skip(anchor).filter(|(_, sent)| {
         let is_hit = wide.kind != Kind::Partition || sent.process == process;
-        is_hit && !sent.is_from_client && (from_ms..from_ms + wide.lasts_ms).contains(&sent.at_ms)
+        is_hit && !sent.is_from_client() && (from_ms..from_ms + wide.lasts_ms).contains(&sent.at_ms)
     });
     let holds = during.take(3).flat_map(|(number, sent)| {
         [Direction::Request, Direction::Reply].map(|direction| Fault {
@@ -233,9 +234,7 @@ fn holds_within(run: &Outcome, index: usize) -> Vec<Vec<Fault>> {
 
 /// How long a fault of a run has really lasted.
 fn length_ms(run: &PinnedRun, index: usize) -> Option<u64> {
-    let fault = run.faults.get(index)?;
-    let mut injected = run.outcome.injected.iter();
-    injected.find(|it| (it.trigger, it.kind) == (fault.trigger, fault.kind)).map(|it| it.lasts_ms)
+    Some(run.outcome.injection_of(run.faults.get(index)?)?.lasts_ms)
 }
 
 fn at_once(fault: &PinnedFault, _: u64) -> Vec<PinnedFault> {

@@ -16,9 +16,15 @@ pub(super) struct Sent {
     /// The command and its key without ids, such as `DEL lock:*`. Leasehold's client sends
     /// `acquire`, `renew` and `release`, each to all nodes at once.
     pub(super) name: Arc<str>,
-    pub(super) is_from_client: bool,
     /// How long Leasehold's client waits for the reply. The timeouts of other clients are hidden.
     pub(super) timeout_ms: Option<u64>,
+}
+
+impl Sent {
+    /// Whether Leasehold's client has sent it, which alone tells its timeout.
+    pub(super) fn is_from_client(&self) -> bool {
+        self.timeout_ms.is_some()
+    }
 }
 
 /// Requests that play the same part. A `SET` that was denied is followed by another `SET`, and the one that was

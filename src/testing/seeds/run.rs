@@ -218,6 +218,11 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
 }
 
 impl Outcome {
+    /// What has become of a planned fault, if it has begun.
+    pub(super) fn injection_of(&self, fault: &Fault) -> Option<&Injected> {
+        self.injected.iter().find(|it| (it.trigger, it.kind) == (fault.trigger, fault.kind))
+    }
+
     /// Whether a repetition of this run has the same failure. Ids in its message may differ.
     pub(super) fn recurs_in(&self, again: &Outcome) -> bool {
         let (Some(problem), Some(other)) = (&self.problem, &again.problem) else { return false };

@@ -20,13 +20,7 @@ impl Searcher for Plain {
 
     fn explore(&self, _: &str, scope: &Scope, max_states: usize) -> Result<Explored, ScopeError> {
         let control = Control { progress: &|states| states <= max_states, ..UNLIMITED };
-        let report = search_case(scope, &control).unwrap();
-        Ok(Explored {
-            states: report.unique,
-            truncated: report.truncated,
-            broken: report.seen_broken,
-            unseen: report.unseen,
-        })
+        Ok(search_case(scope, &control).unwrap().into())
     }
 
     fn shortest(

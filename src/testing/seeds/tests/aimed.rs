@@ -171,7 +171,7 @@ fn only_a_sender_that_gives_up_has_a_timeout() {
     let search = Search::new(seeds(1), config, Arc::default(), write_under::<true>);
     let calm = search.run(0, Lock::Client, &[]);
     let limits = Limits::new(&search.seeds, &search.config, Lock::Client, &calm).unwrap();
-    let number = calm.sent.iter().position(|sent| !sent.is_from_client).unwrap();
+    let number = calm.sent.iter().position(|sent| !sent.is_from_client()).unwrap();
     let column = Column { kind: Kind::Slow(Direction::Reply), until: Until::BeforeTimeout };
     let fault = fault_at(&calm, number, column, &limits, &mut Stream::Aim.of(0));
     let run = search.run(0, Lock::Client, &[fault]);
