@@ -52,7 +52,7 @@ pub struct ExecutedCommand {
 pub struct KeyEvent {
     /// The number that `SELECT` takes.
     pub database: u8,
-    /// Its name.
+    /// The name of the key.
     pub key: Vec<u8>,
     /// One command can cause several, such as `Stored`, `Ttl` and `Written`.
     pub change: KeyChange,
@@ -63,15 +63,15 @@ pub struct KeyEvent {
 pub enum KeyChange {
     /// The key is new, or has another value in place of its old one.
     Stored,
-    /// It expires in so many milliseconds.
+    /// The key has got a TTL of this many milliseconds.
     Ttl(i64),
-    /// It has lost its TTL, and stays for ever.
+    /// The key has lost its TTL, and stays for ever.
     Persisted,
-    /// A command has removed it.
+    /// A command has removed the key.
     Deleted,
-    /// It has expired so many milliseconds ago. A server notices that at its next request.
+    /// The key expired this many milliseconds ago. A server notices that at its next request.
     Expired(i64),
-    /// Ends every change, also one of a part of the value.
+    /// The last event of every write, also of one that changes only a part of the value.
     Written,
 }
 

@@ -11,7 +11,7 @@ use crate::connection::Connections;
 use crate::lifecycle;
 use crate::run::Run;
 
-/// Open: all of these. The seed chooses them once for each client.
+/// How one client reads what the manual leaves open. The seed chooses that once for each client.
 pub(crate) struct Habits {
     /// How often a call tries if `calls.retries` names it, and `options.tries` does not apply.
     pub(crate) tries: u64,
@@ -33,7 +33,7 @@ pub(crate) struct Habits {
     pub(crate) sends_when_abandoned: bool,
     /// The longest delay before a step of the renewer.
     pub(crate) renewer_delay: Duration,
-    /// The same for a step of the stop.
+    /// The longest delay after a step of the stop.
     pub(crate) stop_delay: Duration,
 }
 

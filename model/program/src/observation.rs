@@ -64,7 +64,7 @@ impl Effect {
 
 pub(crate) struct Reply {
     pub(crate) effect: Effect,
-    /// Its index in the journal.
+    /// The index of the command in the journal.
     entry: usize,
 }
 
@@ -184,7 +184,7 @@ impl Journal {
 /// Collects what only the clients know.
 pub(crate) struct Observer {
     start: Instant,
-    /// The same moment, by the server's clock.
+    /// The start of the run, by the server's clock.
     server_start: Duration,
     leases: AtomicU64,
     steps: Mutex<Vec<(Duration, LeaseId)>>,

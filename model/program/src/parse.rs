@@ -282,7 +282,7 @@ fn calls(mut fields: Fields, faults: &[Fault]) -> Parsed<Calls> {
         OnDisconnect::Fail if faults.contains(&Fault::Resend) => OnDisconnect::Either,
         own @ (OnDisconnect::Resend | OnDisconnect::Fail | OnDisconnect::Either) => own,
     };
-    // It only matters with a fault that the program does not have.
+    // `on_cancel` only matters with `cancelled_acquisition`, a fault that the program does not have.
     fields.take::<OnCancel>("on_cancel")?;
     let calls = Calls {
         connection: fields.or("connection", Connection::Pool)?,

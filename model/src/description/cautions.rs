@@ -93,7 +93,7 @@ impl Caution {
         Caution { name: "retries not checked", line: retries.line(), text: text.to_owned() }
     }
 
-    /// The premise of work that waits for a ticker, if a grant can be so slow that it matters when that starts.
+    /// Warns that the verdict depends on when the ticker starts: the work waits for it, and a grant can be too slow.
     pub(super) fn of_ticker(field: &Field<'_>, settings: &Settings) -> Option<Caution> {
         let calls = &settings.tasks.as_ref()?.calls;
         let waits_for_ticker = field.is_set() && calls.suspends_work && !calls.waits_from_grant;

@@ -16,10 +16,10 @@ pub(super) fn read(list: &Field<'_>) -> Result<Vec<LockFailure>> {
 /// Whether some values of the fields give a lock this failure of a program, so that `check` can show it.
 pub(super) fn can_be_stated(failure: LockFailure) -> bool {
     let is_of = |property: Property| property.failures().contains(&failure);
-    // The model leaves a key only after a failed try. A program also does if some path of it skips the release.
+    // In the model, only a failed try leaves a key behind. In a program, so can a path that skips the release.
     let is_searched =
         failure != LockFailure::KeyLeft && Description::DECIDES.into_iter().any(is_of);
-    // `check` calls this `works_after_expiry`.
+    // `check` reports work after a refused renewal as `works_after_expiry`.
     let is_late_work = failure == LockFailure::WorksAfterRefusedRenewal;
     is_searched || is_late_work || Named::CAUSES.contains(&failure)
 }

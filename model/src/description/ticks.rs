@@ -119,7 +119,7 @@ fn fits_in_lease(settings: &Settings) -> [bool; 3] {
     let delays_renewal =
         |tasks: &&Tasks| tasks.calls.waits_from_grant && !tasks.calls.acquire_never_times_out;
     let slowest_grant = tasks.filter(delays_renewal).map(|_| settings.node_timeout);
-    // Work that a file says to wait for its renewals reads no clock, so no margin ends it before its key.
+    // If the file says that the work waits for its renewals, that work reads no clock, so a margin does not shorten it.
     let reads_no_clock = tasks.is_some_and(|it| it.calls.suspends_work && it.library.is_some());
     let lease = if reads_no_clock { settings.ttl } else { settings.validity() };
     [Some(settings.renew_every), timeout, slowest_grant].map(|after| {

@@ -89,7 +89,7 @@ impl AimedCoverage {
         names
     }
 
-    /// As [`Coverage::gaps`](super::Coverage::gaps).
+    /// The entry of [`Coverage::gaps`](super::Coverage::gaps) for the usual requests that no fault has reached.
     pub(super) fn gap(&self) -> Option<String> {
         let names = self.unreached(true);
         let remedy = "run more seeds, or switch fewer faults off";

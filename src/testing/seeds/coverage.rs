@@ -55,7 +55,7 @@ pub struct Coverage {
     work: WorkCount,
     pub(super) aimed: AimedCoverage,
     pub(super) played_pins: usize,
-    /// Their numbers, counted from 1.
+    /// The numbers of the pins that were not played, counted from 1.
     pub(super) missed_pins: Vec<usize>,
 }
 

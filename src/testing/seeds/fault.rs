@@ -77,14 +77,15 @@ impl Trigger {
 /// What ends a fault before its length is over. The numbers are milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// Nothing does.
+    /// The fault lasts for its whole length.
     Fixed,
-    /// It ends so long after another process has got the lock.
+    /// The fault ends this long after another process has got the lock.
     Granted(u64),
-    /// It ends so long before the lease expires that is in force when it begins.
+    /// The fault ends this long before the current lease expires.
     BeforeExpiry(u64),
+    /// The fault ends this long after the current lease has expired.
     AfterExpiry(u64),
-    /// It ends so long after its process has sent its next request.
+    /// The fault ends this long after its process has sent its next request.
     NextRequest(u64),
 }
 

@@ -19,7 +19,7 @@ pub(super) const USUAL_ROUND_TRIP_MS: u64 = 5;
 
 /// A fault that has begun.
 pub(super) struct Begun {
-    /// Its place in [`State::injected`](super::run::State::injected).
+    /// The index of the fault in [`State::injected`](super::run::State::injected).
     pub(super) index: usize,
     pub(super) instance: Instance,
     pub(super) lasts: Duration,
@@ -29,7 +29,7 @@ pub(super) struct Begun {
 /// Where a request is about to go.
 struct Path<'a> {
     network: &'a Arc<Network>,
-    /// Its own connections.
+    /// The connections that carry the request.
     route: Route,
     /// `None` for all nodes.
     server: Option<usize>,

@@ -30,7 +30,7 @@ pub(super) struct PinnedFault {
     /// `None` for the sender of the request.
     pub(super) process: Option<usize>,
     pub(super) nodes: Vec<usize>,
-    /// Only for [`End::Fixed`].
+    /// The length of a fault with [`End::Fixed`], and otherwise 0.
     pub(super) lasts_ms: u64,
     pub(super) end: End,
 }
@@ -38,7 +38,7 @@ pub(super) struct PinnedFault {
 /// Finds a request, at or after that of the fault before.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Target {
-    /// Its name must match. What follows it only breaks ties.
+    /// The name of the request must match. The request after it only breaks ties.
     pub(super) request: RequestKind,
     /// Whether it comes from the same process as the request of the fault before. `None` without one.
     pub(super) has_same_sender: Option<bool>,
@@ -145,11 +145,11 @@ pub(super) fn tied_to_requests(run: &Outcome) -> Vec<Fault> {
 
 /// A run with pinned faults.
 pub(super) struct PinnedRun {
-    /// Those that were needed to come to the outcome: a run that fails gets no further ones.
+    /// The faults that were played. Once a run fails, the remaining ones are left out.
     pub(super) pinned: Vec<PinnedFault>,
     pub(super) faults: Vec<Fault>,
     pub(super) outcome: Outcome,
-    /// Whether each of them has begun, and the settings have not weakened it.
+    /// Whether each of those faults has begun, and the settings have not weakened it.
     pub(super) is_whole: bool,
 }
 

@@ -14,10 +14,10 @@ use super::table::{Columns, Until};
 use super::{Sim, TestResult};
 use crate::testing::Direction;
 
-/// So many runs may be spent on fewer faults at other requests, and as many on smaller faults.
+/// The most runs that are spent on finding fewer faults, and again on making those smaller.
 const MOST_RUNS: usize = 120;
 
-/// Faults are tried at so many requests of their kind.
+/// The most requests of one kind at which a fault is tried.
 const REQUESTS_PER_FAULT: usize = 6;
 
 /// A run that fails like the first one.

@@ -30,7 +30,7 @@ pub(super) struct Search<F> {
     pub(super) test: Mutex<F>,
     pub(super) has_seeded_clocks: bool,
     uses_client: OnceLock<bool>,
-    /// Those of the [table](super::table), in their order.
+    /// The rows of the [table](super::table), in their order.
     pub(super) rows: OnceLock<Vec<RequestKind>>,
     #[cfg(all(unix, feature = "testing-data"))]
     pub(super) sockets: Arc<super::sockets::Sockets>,

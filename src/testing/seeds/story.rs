@@ -15,10 +15,10 @@ const MOST_LINES: usize = 19;
 /// Fewer requests of a kind are no polls, and are shown one by one.
 const FEWEST_POLLS: u64 = 3;
 
-/// So many of the last events stay, so many of the first signs of a fault, and so many of the last turns of a lease.
+/// How many events of each important sort always stay: the last ones, the first signs of a fault, expiries, and so on.
 const ESSENTIAL: usize = 3;
 
-/// So many events of Leasehold's locks stay, however many requests for data follow them.
+/// How many events of Leasehold's locks stay, however many requests for data follow them.
 const LOCK_EVENTS: usize = 8;
 
 /// A key on a server.
@@ -87,10 +87,10 @@ fn fold(entries: &[Entry]) -> Vec<Entry> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     Essential,
-    /// It has stored the key that an essential event finds, or its process has sent it just before a fault.
+    /// The request has stored the key that an essential event finds, or was sent just before a fault.
     Cause,
     OfLock,
-    /// It concerns the key of an essential event.
+    /// The event concerns the key of an essential event.
     OfSameKey,
     Other,
 }

@@ -56,7 +56,7 @@ const COLUMNS: [Column; 21] = [
     column(Kind::Pause, Until::AfterExpiry),
 ];
 
-/// So many of the [`COLUMNS`] are the likely ones.
+/// The number of likely columns, which come first in [`COLUMNS`].
 const LIKELY: usize = 8;
 
 /// Two of three seeds play a likely cell. So many of them come in every hundred seeds.
@@ -65,7 +65,7 @@ const LIKELY_CELLS: usize = 66;
 /// The columns that a test allows.
 pub(super) struct Columns {
     pub(super) all: Vec<Column>,
-    /// So many at the start of `all` are likely.
+    /// The number of likely columns, which come first in `all`.
     pub(super) likely: usize,
 }
 

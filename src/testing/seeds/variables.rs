@@ -10,7 +10,7 @@ pub(super) const SEED_VARIABLE: &str = "LEASEHOLD_TEST_SEED";
 
 const RANGE_VARIABLE: &str = "LEASEHOLD_TEST_SEEDS";
 
-/// Their values. A single seed wins over a range, so that a failure can be replayed where CI has set one.
+/// The values of both variables. A single seed wins over a range, so that a failure can be replayed where CI has set one.
 #[derive(Default)]
 pub(super) struct Variables {
     pub(super) seed: Option<OsString>,
