@@ -74,6 +74,11 @@ impl AimedCoverage {
         self.kinds.entry(kind.clone()).or_default()
     }
 
+    /// Whether any run has sent a request while faults could still begin.
+    pub(super) fn has_requests(&self) -> bool {
+        !self.kinds.is_empty()
+    }
+
     pub(super) fn cells(&self) -> u64 {
         self.kinds.values().map(|row| row.played.len() as u64).sum()
     }

@@ -86,6 +86,8 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
         let reason = if !coverage.has_lock() {
             "the test never acquired a lock under faults; take one with the client of a `Sim::process`, \
              or leave that client alone and let a process store a key with a TTL"
+        } else if !coverage.aimed.has_requests() {
+            "the test has called `Sim::end_faults` before its first request; call it after the work has begun"
         } else if !coverage.has_faults() && !is_replay {
             "no fault began before the test ended; run more seeds, or switch fewer kinds off"
         } else {

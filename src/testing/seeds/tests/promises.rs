@@ -39,6 +39,17 @@ fn a_step_fails_only_after_that_of_a_later_holder_of_its_resource() {
 }
 
 #[test]
+fn a_test_that_ends_the_faults_before_its_first_request_does_not_pass() {
+    // The clocks of some seeds drift all the same.
+    let result = check(seeds(20), None, |sim| async move {
+        sim.end_faults().await;
+        sim.process(|it| async move { Ok(it.client().acquire("key").await.is_ok()) }).await?;
+        Ok(())
+    });
+    assert_fails(result, "called `Sim::end_faults` before its first request");
+}
+
+#[test]
 fn a_process_that_starts_again_is_a_new_holder_under_its_old_name() {
     let result = check(seeds(30), None, |sim| async move {
         for _ in 0..2 {
