@@ -217,7 +217,8 @@ impl<'a> Question<'a> {
             severity: self.description.policy.severity(found.property),
             ..found.clone()
         });
-        answer.violated = searcher.violated.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let in_ticks = searcher.violated.into_inner().unwrap_or_else(PoisonError::into_inner);
+        answer.violated = in_ticks.without(verdict.undecided);
         answer.needless = verdict.needless;
         answer.searches = verdict.searches;
         answer.searches.retain(|search| search.states > 0);

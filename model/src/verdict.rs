@@ -134,6 +134,8 @@ pub struct Verdict {
     is_failed_by_clocks: bool,
     /// The errors that the real program has shown, and that no search can.
     pub known_errors: Vec<LockFailure>,
+    /// The properties that are violated in ticks, but in no run that was found with the real durations.
+    pub(crate) undecided: PropertySet,
 }
 
 impl Verdict {
@@ -169,6 +171,29 @@ impl Verdict {
             self.violations.sort_by_key(|&Violation { severity, property, .. }| {
                 (severity, property != Property::NoStrayMessage, !property.harms_users(), property)
             });
+        }
+    }
+
+    /// Adds a violation that only ticks have shown, unless a real run stands for its property. It is no proof of an
+    /// error, but its lock must not pass.
+    fn add_undecided(&mut self, violation: Violation) {
+        let Violation { property, named, .. } = violation;
+        if self.has(property) || self.undecided.contains(property) {
+            return;
+        }
+        self.undecided = self.undecided.or(PropertySet::of(&[property]));
+        if violation.severity == Severity::Error {
+            self.unchecked.push(format!(
+                "the order of the durations allows {}, but no run with their real sizes was found. Leave \
+                 more of the TTL unused, with shorter timeouts or a shorter renew_every",
+                named.failure.id()
+            ));
+        } else {
+            let sentence = format!(
+                "{} This is only possible: it was not seen with the real durations.",
+                violation.sentence
+            );
+            self.add(Violation { sentence, trace: None, ..violation });
         }
     }
 
@@ -346,8 +371,17 @@ pub(crate) fn check_for<S: Searcher>(
 ) -> Result<Verdict, S::Error> {
     let policy = &description.policy;
     let nodes = description.scope.config.nodes();
-    Checker { searcher, policy, expects_renewal: None, drops_idle_client: true, nodes, wanted }
-        .run(description.searches())
+    let real = Some(description.scope.settings());
+    Checker {
+        searcher,
+        policy,
+        expects_renewal: None,
+        drops_idle_client: true,
+        nodes,
+        wanted,
+        real,
+    }
+    .run(description.searches())
 }
 
 /// Runs the one search of JSON settings, in which every violation fails.
@@ -367,6 +401,7 @@ pub fn check_settings<S: Searcher>(
         drops_idle_client: false,
         nodes: settings.nodes,
         wanted: PropertySet::ALL,
+        real: None,
     }
     .run(vec![search])?;
     if settings.calm.is_some() {

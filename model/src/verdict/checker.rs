@@ -7,6 +7,7 @@ use leasehold_world::{
 use super::{Explored, Searched, Searcher, Status, Verdict, Violation, unchecked};
 use crate::description::{Policy, Search, Severity};
 use crate::guarantees::guaranteed;
+use crate::{RealRun, with_real_durations};
 
 /// Once a lock has failed, no further search is worth a long wait.
 const STATES_AFTER_FAILURE: usize = 1_000_000;
@@ -22,11 +23,14 @@ pub(super) struct Checker<'a, S> {
     pub(super) nodes: u8,
     /// The properties that the user asks about.
     pub(super) wanted: PropertySet,
+    /// The settings in microseconds, if the searches have only their order.
+    pub(super) real: Option<&'a Settings>,
 }
 
 impl<S: Searcher> Checker<'_, S> {
     pub(super) fn run(&self, searches: Vec<Search>) -> Result<Verdict, S::Error> {
         let mut verdict = Verdict::default();
+        let mut only_in_ticks = Vec::new();
         let total = searches.len();
         for (search, number) in searches.into_iter().zip(1..) {
             let has_failed = verdict.status() == Status::Fails;
@@ -58,10 +62,12 @@ impl<S: Searcher> Checker<'_, S> {
             let traces = self.traces(&name, &scope, &broken)?;
             for property in broken {
                 let violation = self.violation(property, &traces, &scope);
-                verdict.add(self.reduced(self.on_all_nodes(&name, violation)?));
+                let violation = self.on_all_nodes(&name, violation)?;
+                only_in_ticks.extend(self.add_if_real(&mut verdict, violation, &scope));
             }
             if is_unbacked && number > 1 && self.needs_second_client(&verdict, &scope) {
-                verdict.add(self.reduced(self.with_second_holder(&name, &scope)?));
+                let violation = self.with_second_holder(&name, &scope)?;
+                only_in_ticks.extend(self.add_if_real(&mut verdict, violation, &scope));
             }
             if !truncated {
                 let gaps = unchecked(&unseen, self.expects_renewal.unwrap_or(scope.renews()));
@@ -72,11 +78,32 @@ impl<S: Searcher> Checker<'_, S> {
             verdict.searches.push(Searched { name, states, truncated, violated, settings });
             self.searcher.report_progress(&verdict);
         }
+        only_in_ticks.into_iter().for_each(|violation| verdict.add_undecided(violation));
         Ok(verdict)
     }
 
-    fn reduced(&self, violation: Violation) -> Violation {
-        Violation { trace: violation.trace.map(|trace| self.searcher.reduced(trace)), ..violation }
+    /// Adds a violation with a reduced trace that the real durations allow. Returns it if there is no such trace, so
+    /// that later searches go on looking for one.
+    fn add_if_real(
+        &self,
+        verdict: &mut Verdict,
+        mut violation: Violation,
+        scope: &Scope,
+    ) -> Option<Violation> {
+        violation.trace = violation.trace.map(|trace| self.searcher.reduced(trace));
+        let timed = violation.trace.as_ref().zip(self.real);
+        match timed.and_then(|(trace, real)| with_real_durations(trace, real)) {
+            None | Some(RealRun::SameSteps(_)) => verdict.add(violation),
+            // A trace with rivals can be stored only in ticks.
+            Some(RealRun::OtherSteps(other)) if other.scope.settings().rivals => {
+                verdict.add(Violation { trace: None, ..violation });
+            }
+            Some(RealRun::OtherSteps(other)) => {
+                verdict.add(Violation::new(violation.property, Some(other), scope, self.policy));
+            }
+            Some(RealRun::NotFound) => return Some(violation),
+        }
+        None
     }
 
     /// The wanted properties about which a search of `scope` can tell something new.

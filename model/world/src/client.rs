@@ -225,6 +225,21 @@ impl<I: WorldTime> Client<I> {
         with_program!(&self.program, it => it.due(scope, self.renewals_left))
     }
 
+    /// The moments at which it acts or counts as late, if no message arrives before. Some may be past.
+    pub fn deadlines(&self, scope: &Scope) -> impl Iterator<Item = I> + use<I> {
+        let [end_of_lease, reply_is_late, renewal_is_overdue] = match &self.program {
+            Program::Leasehold(it) => [it.lease.valid_until(), None, None],
+            Program::Tasks(it) => [
+                Some(it.valid_until),
+                it.round.is_open().then(|| it.round.t0.plus(scope.config.validity())),
+                it.renewal_is_overdue_at(scope),
+            ],
+        };
+        [self.next_due(scope), end_of_lease, reply_is_late, renewal_is_overdue]
+            .into_iter()
+            .flatten()
+    }
+
     /// The nodes where a release of lease `generation` has run. Kept only for the current lease and
     /// the previous one.
     pub fn released_at(&mut self, generation: u8) -> Option<&mut NodeSet> {

@@ -44,8 +44,7 @@ impl Searcher for Plain {
         with_real_rival(possible, &UNLIMITED)
     }
 
-    /// A remedy is chosen before its trace is reduced.
     fn reduced(&self, trace: Trace) -> Trace {
-        trace
+        leasehold_sim::tidied(trace)
     }
 }

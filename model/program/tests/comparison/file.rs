@@ -114,6 +114,11 @@ impl File {
         file
     }
 
+    /// The correct file with the first value of each field.
+    pub(crate) fn first_correct() -> File {
+        File(CORRECT.iter().map(|(field, values)| (*field, values[0].to_owned())).collect())
+    }
+
     fn is_accepted(&self) -> bool {
         let text = self.to_string();
         text.parse::<Description>().is_ok() && text.parse::<Program>().is_ok()

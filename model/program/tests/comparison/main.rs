@@ -5,3 +5,4 @@ mod check;
 mod file;
 mod mishaps;
 mod remedies;
+mod timing;

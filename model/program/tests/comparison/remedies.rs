@@ -43,7 +43,6 @@ fn the_fields_of_a_remedy_make_its_error_go() {
         for Violation { named, remedy, .. } in errors(&check(&file)) {
             let Some(remedied) = with_remedy(&file, remedy) else {
                 without_field += 1;
-                println!("NOFIELD {number} {named:?} {remedy}");
                 continue;
             };
             applied += 1;

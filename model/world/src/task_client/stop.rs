@@ -107,9 +107,14 @@ impl<I: WorldTime> TaskClient<I> {
     /// Whether the stop waits for a renewal that has no time limit and is as old as the TTL.
     pub(crate) fn waits_for_silent_node(&self, scope: &Scope, now: I) -> bool {
         self.waits_for_renewer(scope)
-            && self.renewer == Renewer::InFlight
-            && scope.settings().renewal_timeout.is_none()
-            && now.since(self.renewal_started()) >= scope.config.ttl()
+            && self.renewal_is_overdue_at(scope).is_some_and(|at| now >= at)
+    }
+
+    /// When the renewal in progress is as old as the TTL, if it has no time limit.
+    pub(crate) fn renewal_is_overdue_at(&self, scope: &Scope) -> Option<I> {
+        let is_unlimited =
+            self.renewer == Renewer::InFlight && scope.settings().renewal_timeout.is_none();
+        is_unlimited.then(|| self.renewal_started().plus(scope.config.ttl()))
     }
 
     /// Whether the release of the current lease was sent.
