@@ -7,7 +7,7 @@ use leasehold::{AcquireError, Client, Guard, Vote};
 use leasehold_rig::{Program, RigError, Server, block_on};
 
 use super::restart::hold_at_two;
-use super::{KEY, Outcome, Owners, builder, servers};
+use super::{KEY, Outcome, both_hold, builder, servers, values};
 
 const TTL: Duration = Duration::from_secs(30);
 
@@ -24,20 +24,20 @@ pub(super) fn jump(program: Program, jumps: bool) -> Result<Outcome, RigError> {
             let by_us = 2 * TTL.as_micros() as i64;
             servers[1].clock().ok_or(RigError::NoClock)?.step(by_us)?;
         }
-        let mut owners = Owners::default();
-        let before = owners.at(&servers)?;
-        let (happened, result) = match second.lock(KEY).retry(Retry::NEVER).acquire().await {
-            Ok(other) => (held.is_held() && other.is_held(), "both held".to_owned()),
+        let of_first = values(&servers)?;
+        let (happened, evidence) = match second.lock(KEY).retry(Retry::NEVER).acquire().await {
+            Ok(other) if held.is_held() && other.is_held() => {
+                (true, both_hold(&servers, &of_first)?)
+            }
+            Ok(_) => (false, "B gets the lock after A's lease".to_owned()),
             Err(AcquireError::Taken { last, .. } | AcquireError::Unavailable { last, .. })
                 if held.is_held() =>
             {
                 let taken = last.iter().filter(|(_, vote)| matches!(vote, Vote::Taken)).count();
-                (false, format!("refused, taken at {taken} of 3"))
+                (false, format!("B is refused; A has {taken} of 3 servers"))
             }
             Err(error) => return Err(error.into()),
         };
-        let after = owners.at(&servers)?;
-        let evidence = format!("{result}; stored: {before}, then {after}");
         Ok(Outcome { happened, evidence, measured: String::new() })
     })
 }
@@ -95,12 +95,11 @@ pub(super) fn drift(program: Program, ahead_ppm: i64) -> Result<Outcome, RigErro
     }
     let happened = !overlap.is_zero();
     let (found, measured) = if happened {
-        ("two holders at once", format!("for {} ms", overlap.as_millis()))
+        ("B gets the lock during A's lease", format!("for {} ms", overlap.as_millis()))
     } else {
         let gap = gap.as_millis();
         let measured = format!("{TURNS} leases in turn, each {gap} ms or more after the last");
-        ("never two holders at once", measured)
+        ("B gets the lock only after A's lease", measured)
     };
-    let percent = ahead_ppm as f64 / 10_000.0;
-    Ok(Outcome { happened, evidence: format!("{percent} % fast: {found}"), measured })
+    Ok(Outcome { happened, evidence: found.to_owned(), measured })
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use leasehold::AcquireError;
 use leasehold_rig::{Program, RigError, block_on};
-use leasehold_world::{Property, Trace};
+use leasehold_world::{Property, Trace, counted};
 
 use super::{KEY, Outcome, builder, calls, servers};
 use crate::replay::Replayer;
@@ -46,7 +46,7 @@ pub(super) const RENEWAL_WITH_LEASEHOLD: [&str; 3] = [
 /// Replays traces and looks for orphans and zombies. The servers must not deviate from a trace.
 pub(super) fn replay(program: Program, traces: &[&str]) -> Result<Outcome, RigError> {
     let mut replayer = Replayer::start(program)?;
-    let mut left = Vec::new();
+    let mut left = 0;
     for text in traces {
         let trace: Trace = text.parse().map_err(|error| RigError::Setup(format!("{error}")))?;
         let replayed = replayer.replay(&trace)?;
@@ -60,16 +60,17 @@ pub(super) fn replay(program: Program, traces: &[&str]) -> Result<Outcome, RigEr
         };
         let stored = replayed.steps.last().map_or("-", |step| &step.stored);
         match (replayed.violations.iter().any(is_leftover), stored) {
-            (true, stored) => left.push(stored.to_owned()),
+            (true, _) => left += 1,
             (false, "-") => {}
             (false, stored) => return Err(RigError::Setup(format!("{stored} is left"))),
         }
     }
-    let evidence = match left.first() {
-        Some(key) => format!("in {} of {} traces a key is left: {key}", left.len(), traces.len()),
-        None => format!("after {} of {0} traces nothing is stored", traces.len()),
+    let runs = counted(traces.len(), "run");
+    let evidence = match left {
+        0 => format!("no key is left in {runs}"),
+        left => format!("a key is left in {left} of {runs}"),
     };
-    Ok(Outcome { happened: !left.is_empty(), evidence, measured: String::new() })
+    Ok(Outcome { happened: left > 0, evidence, measured: String::new() })
 }
 
 /// The library stops waiting for a paused server, and sends the release on the same connection as
@@ -98,8 +99,8 @@ pub(super) fn paused_server(program: Program) -> Result<Outcome, RigError> {
             return Err(RigError::Setup(format!("{sets} SETs and {releases} releases ran")));
         }
         let left: Option<String> = server.query(&["GET", KEY])?;
-        let stored = if left.is_some() { "the key is stored" } else { "nothing is stored" };
-        let evidence = format!("the SET ran late; {stored}");
+        let stored = if left.is_some() { "a key is left" } else { "no key is left" };
+        let evidence = format!("the SET runs late; {stored}");
         Ok(Outcome { happened: left.is_some(), evidence, measured: String::new() })
     })
 }

@@ -25,6 +25,8 @@ const KEY: &str = "lock";
 pub struct Case {
     /// A short description of the schedule.
     pub name: &'static str,
+    /// What is done, for a list of all cases in their order.
+    pub done: &'static str,
     /// The violation that it looks for.
     pub violation: &'static str,
     /// Whether the violation must happen. If false, it must not happen.
@@ -37,84 +39,98 @@ pub struct Case {
 pub const CASES: [Case; 14] = [
     Case {
         name: "a node restarts empty, no guard",
+        done: "a server restarts without its keys",
         violation: "two holders",
         expected: true,
         run: |setup| restart::run(setup.program, false),
     },
     Case {
         name: "a node restarts empty, guarded",
+        done: "  the same, with the restart guard",
         violation: "two holders",
         expected: false,
         run: |setup| restart::run(setup.program, true),
     },
     Case {
         name: "a clock jumps by a TTL",
+        done: "a server's clock jumps past the TTL",
         violation: "two holders",
         expected: true,
         run: |setup| clocks::jump(setup.program, true),
     },
     Case {
         name: "the clock does not jump",
+        done: "  the same, without the jump",
         violation: "two holders",
         expected: false,
         run: |setup| clocks::jump(setup.program, false),
     },
     Case {
         name: "drift beyond the allowance",
+        done: "a server's clock is 30 % fast",
         violation: "two holders",
         expected: true,
         run: |setup| clocks::drift(setup.program, clocks::BEYOND_PPM),
     },
     Case {
         name: "drift within the allowance",
+        done: "  5.3 % fast, which is allowed",
         violation: "two holders",
         expected: false,
         run: |setup| clocks::drift(setup.program, clocks::WITHIN_PPM),
     },
     Case {
         name: "the holder is paused",
+        done: "A is paused just before a write",
         violation: "a write after the next holder's",
         expected: true,
         run: paused::run,
     },
     Case {
         name: "a late SET in a connection pool",
+        done: "in a pool, a release overtakes a SET",
         violation: "an orphan",
         expected: true,
         run: |setup| late::replay(setup.program, &late::LATE_SET),
     },
     Case {
         name: "a late SET, with Leasehold",
+        done: "  the same, with Leasehold",
         violation: "an orphan",
         expected: false,
         run: |setup| late::replay(setup.program, &late::LATE_SET_WITH_LEASEHOLD),
     },
     Case {
         name: "a reset without CLIENT KILL",
+        done: "a failed connection delivers a SET",
         violation: "an orphan",
         expected: true,
         run: |setup| late::replay(setup.program, &late::RESET),
     },
     Case {
         name: "a reset, with Leasehold",
+        done: "  the same, with Leasehold",
         violation: "an orphan",
         expected: false,
         run: |setup| late::replay(setup.program, &late::RESET_WITH_LEASEHOLD),
     },
     Case {
         name: "a late renewal that sets the key",
+        done: "a late renewal sets a missing key",
         violation: "a zombie",
         expected: true,
         run: |setup| late::replay(setup.program, &late::RENEWAL),
     },
     Case {
         name: "a late renewal, with Leasehold",
+        done: "  the same, with Leasehold",
         violation: "a zombie",
         expected: false,
         run: |setup| late::replay(setup.program, &late::RENEWAL_WITH_LEASEHOLD),
     },
     Case {
         name: "a server stops for a while",
+        done: "a server is stopped during a SET",
         violation: "an orphan",
         expected: false,
         run: |setup| late::paused_server(setup.program),
@@ -193,27 +209,14 @@ fn calls(server: &Server, command: &str) -> Result<u64, RigError> {
     Ok(stats.and_then(calls).unwrap_or(0))
 }
 
-/// Gives each value of the key a letter, in the order in which the values are found.
-#[derive(Debug, Default)]
-struct Owners(Vec<String>);
+/// The value of the key at each server.
+fn values(servers: &[Server]) -> Result<Vec<Option<String>>, RigError> {
+    servers.iter().map(|server| server.query(&["GET", KEY])).collect()
+}
 
-impl Owners {
-    /// Returns the owner of the lock at each server, such as `A A -`.
-    fn at(&mut self, servers: &[Server]) -> Result<String, RigError> {
-        let mut owners = Vec::new();
-        for server in servers {
-            let value: Option<String> = server.query(&["GET", KEY])?;
-            owners.push(value.map_or("-".to_owned(), |value| self.letter(value)));
-        }
-        Ok(owners.join(" "))
-    }
-
-    fn letter(&mut self, value: String) -> String {
-        let known = self.0.iter().position(|owner| *owner == value);
-        let index = known.unwrap_or_else(|| {
-            self.0.push(value);
-            self.0.len() - 1
-        });
-        char::from(b'A' + (index % 26) as u8).to_string()
-    }
+/// The evidence for two holders: how many servers store the key for B. `of_a` are the [`values`] before B's attempt.
+fn both_hold(servers: &[Server], of_a: &[Option<String>]) -> Result<String, RigError> {
+    let is_of_b = |value: &&Option<String>| value.is_some() && !of_a.contains(value);
+    let stored = values(servers)?.iter().filter(is_of_b).count();
+    Ok(format!("A and B hold; B has {stored} of {} servers", servers.len()))
 }

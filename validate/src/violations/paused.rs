@@ -78,7 +78,11 @@ pub(super) fn run(setup: &Setup) -> Result<Outcome, RigError> {
         let happened = order == ["second", "first"] && guard.is_held();
         let noticed =
             if is_held { "still trusts its lock" } else { "notices the loss after its write" };
-        let evidence = format!("written by {}", order.join(", "));
+        let evidence = if happened {
+            "A writes after B, the next holder".to_owned()
+        } else {
+            format!("the holders write in the order {}", order.join(", "))
+        };
         Ok(Outcome { happened, evidence, measured: format!("the first holder {noticed}") })
     })
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use leasehold::{AcquireError, Client, Guard, Vote};
 use leasehold_rig::{Program, RigError, Server, block_on, eventually, now};
 
-use super::{KEY, Outcome, Owners, builder_for, calls, servers};
+use super::{KEY, Outcome, both_hold, builder_for, calls, servers, values};
 
 const TTL: Duration = Duration::from_secs(3);
 
@@ -40,8 +40,7 @@ pub(super) fn run(program: Program, guarded: bool) -> Result<Outcome, RigError> 
         let first = client(&urls, TTL).connect().await?;
         let held = hold_at_two(&first, &servers).await?;
         std::fs::remove_file(link).map_err(failed)?;
-        let mut owners = Owners::default();
-        let before = owners.at(&servers)?;
+        let of_first = values(&servers)?;
         servers[1].restart()?;
         let began = now();
         let mut refused = 0;
@@ -63,17 +62,13 @@ pub(super) fn run(program: Program, guarded: bool) -> Result<Outcome, RigError> 
         if guarded && refused == 0 {
             return Err(RigError::Setup("the restart guard did not reject any attempt".to_owned()));
         }
-        let after = owners.at(&servers)?;
         let (evidence, measured) = if happened {
             let left = held.remaining().as_millis();
-            (
-                format!("both held; stored: {before}, then {after}"),
-                format!("the first for {left} ms more"),
-            )
+            (both_hold(&servers, &of_first)?, format!("the first for {left} ms more"))
         } else {
             let late = held.valid_until().elapsed().as_millis();
             (
-                "refused until the first lease had ended".to_owned(),
+                "B is refused until A's lease ends".to_owned(),
                 format!("{refused} refusals by the guard, granted {late} ms after the end"),
             )
         };

@@ -152,9 +152,10 @@ fn run_suite(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failu
         check_folder(folder)?;
     }
     let validation = suite::run(args, stop)?;
-    suite::report(&validation, false).print(args.json)?;
+    let shown = if args.verbose { suite::report } else { suite::summary };
+    shown(&validation).print(args.json)?;
     let name = if validation.truncated { "validation.truncated.md" } else { "validation.md" };
-    write_report(args, name, &suite::report(&validation, true))?;
+    write_report(args, name, &suite::report(&validation))?;
     let status = ExitStatus::of(validation.is_as_expected(), validation.truncated);
     if !args.json {
         let mut verdict = Report::new(());

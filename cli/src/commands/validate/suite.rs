@@ -8,18 +8,21 @@ use indicatif::ProgressBar;
 use leasehold_rig::Program;
 use leasehold_validate::built_in_traces;
 use leasehold_validate::replay::{Replayer, ServerReplay, breaks_a_script};
-use leasehold_validate::violations::{CASES, Outcome, Setup};
+use leasehold_validate::violations::{CASES, Case, Outcome, Setup};
 use leasehold_world::{Trace, counted};
 use serde::Serialize;
 
 use super::{ValidateArgs, files};
 use crate::exit::Failure;
 use crate::progress::progress_bar;
-use crate::report::{Level, Report};
+use crate::report::{Level, Report, coloured};
 use crate::servers::worker::{WorkerKind, worker_command};
 
 /// The directories with traces, relative to --from.
 const DIRECTORIES: [&str; 4] = ["counterexamples", "mutants", "seeds", "../tests/scenarios"];
+
+/// The most schedules, and the most traces, that the screen of a failure names.
+const MOST_UNEXPECTED: usize = 3;
 
 #[derive(Default, Serialize)]
 pub(super) struct Validation {
@@ -47,6 +50,8 @@ struct TraceResult {
 #[derive(Serialize)]
 struct CaseResult {
     case: &'static str,
+    #[serde(skip)]
+    done: &'static str,
     violation: &'static str,
     expected: bool,
     #[serde(flatten)]
@@ -117,8 +122,8 @@ fn run_on(
         }
         let outcome =
             outcome.map_err(|error| Failure::Server(format!("{}: {error}", case.name)))?;
-        let (case, violation, expected) = (case.name, case.violation, case.expected);
-        validation.violations.push(CaseResult { case, violation, expected, outcome });
+        let Case { name, done, violation, expected, .. } = case;
+        validation.violations.push(CaseResult { case: name, done, violation, expected, outcome });
         bar.inc(1);
     }
     Ok(true)
@@ -146,11 +151,35 @@ fn name(path: &Path) -> String {
     Path::new(directory).join(path.file_stem().unwrap_or_default()).display().to_string()
 }
 
-/// The report. It lists every trace if `all` is set, and otherwise only those with an unexpected
-/// result.
-pub(super) fn report(validation: &Validation, all: bool) -> Report<&Validation> {
+/// The result on one screen: a row for each schedule, and the first traces with an unexpected result.
+pub(super) fn summary(validation: &Validation) -> Report<&Validation> {
     let mut report = Report::new(validation);
-    let Validation { servers, built_in, traces, violations, truncated } = validation;
+    let servers = validation.servers.join(" and ");
+    report.heading(1, format!("The library on {servers}; A and B are clients"));
+    let row = |done: &str, shown: &str| format!("{done:<37}  {shown}");
+    report.code(row("what was done", "what the servers showed"));
+    let results = validation.violations.iter();
+    let results = results.map(|it| (it.case, it.done, &it.outcome.evidence, is_as_expected(it)));
+    let results = distinct(results);
+    for (_, done, evidence, is_expected) in &results {
+        let level = if *is_expected { Level::Note } else { Level::Error };
+        report.code(row(done, &coloured(level, evidence)));
+    }
+    let cases = results.iter().filter(|(.., is_expected)| !is_expected).map(|(case, ..)| *case);
+    report.names(Level::Error, "unexpected: ", cases.take(MOST_UNEXPECTED));
+    let traces = validation.traces.iter().filter(|it| !it.as_expected);
+    for it in traces.take(MOST_UNEXPECTED) {
+        report.finding(Level::Error, format!("{}: {}", it.trace, it.result), "");
+    }
+    add_counts(&mut report, validation);
+    report.text("--verbose lists the traces. For your own servers: leasehold validate --node URL");
+    report
+}
+
+/// The report with every trace.
+pub(super) fn report(validation: &Validation) -> Report<&Validation> {
+    let mut report = Report::new(validation);
+    let Validation { servers, built_in, traces, violations, .. } = validation;
     report.heading(1, "Traces and violations on real servers");
     report.text(format!(
         "Servers: {}. Leasehold {}.",
@@ -164,9 +193,31 @@ pub(super) fn report(validation: &Validation, all: bool) -> Report<&Validation> 
         "Written by `leasehold validate`. Every trace was replayed on real servers. Each reply and \
          each stored key must be the same as in the trace."
     });
+    add_counts(&mut report, validation);
+
+    report.heading(2, "Violations with the library itself");
+    report.text(
+        "Each of these schedules violates an assumption of the lock, and is followed by the same \
+         schedule without that. A and B are clients.",
+    );
+    let yes_or_no = |yes| if yes { "yes" } else { "no" }.to_owned();
+    let rows = violations.iter().map(|it| {
+        let (happened, evidence) = (yes_or_no(it.outcome.happened), it.outcome.evidence.clone());
+        [it.case.to_owned(), evidence, yes_or_no(it.expected), happened]
+    });
+    report.table(["schedule", "what the servers showed", "must fail", "failed"], distinct(rows));
+
+    report.heading(2, "Traces");
+    let rows = traces.iter().map(|it| [it.trace.clone(), it.result.clone()]);
+    report.table(["trace", "on real servers"], distinct(rows));
+    report
+}
+
+fn add_counts(report: &mut Report<&Validation>, validation: &Validation) {
+    let Validation { traces, violations, truncated, .. } = validation;
     for (broken, text) in [
         (false, "traces: the servers behaved as in the trace"),
-        (true, "traces with a defective script: the servers behaved differently, as expected"),
+        (true, "traces of a defective script: the real script differs, as it must"),
     ] {
         let traces = || traces.iter().filter(|it| it.breaks_a_script == broken);
         let (good, count) = (traces().filter(|it| it.as_expected).count(), traces().count());
@@ -176,33 +227,13 @@ pub(super) fn report(validation: &Validation, all: bool) -> Report<&Validation> 
     let good = violations.iter().filter(|it| is_as_expected(it)).count();
     let level = if good == violations.len() { Level::Ok } else { Level::Error };
     let text = format!(
-        "{good} of {}: a violation happened if and only if expected",
+        "{good} of {}: the lock failed only where it was expected to",
         counted(violations.len(), "schedule")
     );
     report.finding(level, text, "");
     if *truncated {
         report.finding(Level::Warning, "TRUNCATED: stopped before the end", "");
     }
-
-    report.heading(2, "Violations with the library itself");
-    report.text(
-        "Each of these schedules violates an assumption of the lock, and is followed by the same \
-         schedule without that.",
-    );
-    let yes_or_no = |yes| if yes { "yes" } else { "no" }.to_owned();
-    let rows = violations.iter().map(|it| {
-        let (happened, evidence) = (yes_or_no(it.outcome.happened), it.outcome.evidence.clone());
-        [it.case.to_owned(), it.violation.to_owned(), yes_or_no(it.expected), happened, evidence]
-    });
-    report.table(["schedule", "violation", "expected", "happened", "evidence"], distinct(rows));
-
-    let traces = traces.iter().filter(|it| all || !it.as_expected);
-    let rows = distinct(traces.map(|it| [it.trace.clone(), it.result.clone()]));
-    if !rows.is_empty() {
-        report.heading(2, if all { "Traces" } else { "Traces with an unexpected result" });
-        report.table(["trace", "on real servers"], rows);
-    }
-    report
 }
 
 /// Removes duplicate rows, which come from several kinds of servers with the same result.
