@@ -140,6 +140,30 @@ impl Group {
         }
     }
 
+    /// What happens in its searches, in a few words.
+    pub fn subject(self) -> &'static str {
+        match self {
+            Group::Hazards => "one client stops at any moment",
+            Group::Exclusion => "clients compete for the lock",
+            Group::Faults => "single faults, and missing precautions",
+            Group::Slips => "clocks slip, and messages are late",
+            Group::Restart => "a server crashes and loses its data",
+            Group::Reset => "a connection fails",
+            Group::Pause => "a client is paused",
+            Group::Pooled => "commands overtake each other",
+            Group::Repair => "a renewal sets a lost key again",
+            Group::Library => "a command is refused, or sent twice",
+            Group::Renewal => "renewals start at any moment",
+            Group::Failover => "a replica takes over",
+            Group::Fencing => "holders get fencing tokens",
+            Group::HandOver => "a lease is handed over",
+            Group::Pairs => "every pair of faults",
+            Group::Combined => "five faults at once",
+            Group::Sizes => "more servers and more clients",
+            Group::File => "settings from a file",
+        }
+    }
+
     /// The heading of the table.
     pub fn title(self) -> &'static str {
         match self {

@@ -24,6 +24,7 @@ use crate::shard::Shard;
 
 mod expected;
 mod files;
+mod groups;
 mod libraries;
 mod mismatches;
 mod mutants;
@@ -197,11 +198,15 @@ impl CheckArgs {
 
     /// Whether cases of the scope are left out or changed.
     fn is_narrowed(&self) -> bool {
+        self.mutant.is_some() || self.asks_for_single_searches()
+    }
+
+    /// Whether options pick or change searches, so that the user wants to see the verdict of each.
+    fn asks_for_single_searches(&self) -> bool {
         self.lifecycle.is_some()
             || self.extend.is_some()
             || self.transport.is_some()
             || self.clients.is_some()
-            || self.mutant.is_some()
             || self.changes_constants()
     }
 

@@ -131,12 +131,16 @@ impl Results {
         reports::save(folder.unwrap_or(Path::new(lock::DEFAULT_FOLDER)), wanted)
     }
 
+    /// What is not as expected about one search.
+    pub(super) fn mismatches_of(&self, verdict: &Verdict) -> impl Iterator<Item = &str> {
+        let prefix = format!("{}: ", verdict.case);
+        self.mismatches.iter().filter_map(move |text| text.strip_prefix(&prefix))
+    }
+
     /// One test for each search.
     pub(super) fn test_cases(&self) -> impl Iterator<Item = TestCase> {
         self.verdicts.iter().map(|verdict| {
-            let prefix = format!("{}: ", verdict.case);
-            let own: Vec<&str> =
-                self.mismatches.iter().filter_map(|text| text.strip_prefix(&prefix)).collect();
+            let own = Vec::from_iter(self.mismatches_of(verdict));
             let (result, message) = match (own.is_empty(), verdict.truncated) {
                 (true, false) => (TestResult::Passed, String::new()),
                 (true, true) => (TestResult::Error, "stopped before the end".to_owned()),

@@ -10,7 +10,7 @@ use super::overview::{ISSUE_158, NEXT, Overview};
 use super::results::Results;
 use super::search::{self, search_all};
 use super::verdict::Verdict;
-use super::{CheckArgs, mismatches, reports};
+use super::{CheckArgs, groups, mismatches, reports};
 use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure, print_line};
 use crate::lock::SettingsFile;
@@ -81,10 +81,12 @@ pub(super) fn run(
         &mut report,
         if args.changes_constants() { &no_violation } else { "as expected" },
     );
-    if is_bare && args.shard.is_none() && !args.verbose && !args.json {
+    if args.verbose || args.json || args.asks_for_single_searches() {
+        report.print(args.json)?;
+    } else if is_bare && args.shard.is_none() {
         summary(verdicts, mismatches, truncated).print(false)?;
     } else {
-        report.print(args.json)?;
+        groups::report(&results).print(false)?;
     }
 
     if let Some(folder) = &args.write {
