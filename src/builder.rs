@@ -11,6 +11,7 @@ use crate::client::{Client, Shared};
 use crate::clock::{Clock, duration_of, span_of};
 use crate::compat::RemovedSettings;
 use crate::connect_error::{BadUrl, ConnectError, SettingsError, UrlProblem};
+use crate::defect::Defect;
 use crate::endpoint::{AddressMap, CredentialsProvider, Discovery, Endpoint, IntoEndpoint};
 use crate::events::EventSender;
 use crate::label::{self, Label, LabelError};
@@ -421,7 +422,14 @@ impl Builder {
             endpoints.iter().map(|node| node.name().to_string()).collect();
         let timeout = self.attempt_timeout();
         let startup = Startup::new(self.connect_timeout, clock.now(), reply);
-        let guard = (config.max_ttl(), self.fresh_servers.then(|| startup.deadline()));
+        #[cfg(feature = "testing")]
+        let environment = endpoints.first().and_then(|node| node.environment.clone());
+        #[cfg(feature = "testing")]
+        let defect = environment.as_ref().map_or_else(Defect::default, |it| it.defect());
+        #[cfg(not(feature = "testing"))]
+        let defect = Defect::default();
+        let guard =
+            (defect.configure(&config).max_ttl(), self.fresh_servers.then(|| startup.deadline()));
         let silence_timeout = duration_of(config.settings().node_timeout);
         let new_connection = {
             let (clock, random) = (clock.clone(), random.clone());
@@ -457,8 +465,6 @@ impl Builder {
         let is_cluster = cluster.is_some();
         let folder = self.recording_folder.as_deref();
         let recorder = self.recorder.or_create(folder, &node_names, is_cluster)?;
-        #[cfg(feature = "testing")]
-        let environment = endpoints.first().and_then(|node| node.environment.clone());
         let nodes = endpoints.into_iter().map(new_node).collect();
         let (sender, receiver) = mpsc::unbounded_channel();
         let events = Arc::new(EventSender::default());
@@ -470,7 +476,7 @@ impl Builder {
         };
         let is_ordered = is_cluster || self.ordered_commands;
         let fencing = if is_ordered { Fencing::default() } else { Fencing::with_recount() };
-        let leases = LeaseTable::new(random, reporter.clone(), fencing);
+        let leases = LeaseTable::new(random, reporter.clone(), fencing, defect);
         let release_within = config.settings().release_within;
         let mut task =
             Task::new(clock.clone(), nodes, leases, reporter, release_within, startup, receiver);

@@ -54,6 +54,7 @@ mod compat;
 #[doc(hidden)]
 pub mod conformance;
 mod connect_error;
+mod defect;
 mod endpoint;
 mod error;
 mod events;

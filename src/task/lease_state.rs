@@ -8,6 +8,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use self::denied::Denied;
+use crate::defect::Defect;
 use crate::error::Loss;
 use crate::key::Key;
 use crate::protocol::permissions::Needs;
@@ -29,6 +30,7 @@ use crate::votes::Votes;
 pub(crate) struct LeaseState {
     pub(crate) id: LeaseId,
     pub(crate) managed: ManagedLease<Micros, Token>,
+    defect: Defect,
     counter: Option<Arc<str>>,
     /// The giver's token, if the lease has started with a ticket.
     pub(crate) givers_value: Option<Arc<str>>,
@@ -62,6 +64,7 @@ impl LeaseState {
         waiter: Box<Waiter>,
         fencing: Fencing,
         placement: Placement,
+        defect: Defect,
     ) -> LeaseState {
         let fencing = waiter.counter.is_some().then_some(fencing);
         let mut managed = ManagedLease { fencing, ..ManagedLease::default() };
@@ -78,6 +81,7 @@ impl LeaseState {
         LeaseState {
             id,
             managed,
+            defect,
             counter: waiter.counter.clone(),
             givers_value: waiter.givers_value.clone(),
             keep_until: None,
@@ -150,7 +154,7 @@ impl LeaseState {
     pub(crate) fn deadline(&self) -> Option<Micros> {
         match &self.denied {
             Some(denied) => Some(denied.denial.deadline()),
-            None => self.managed.deadline(),
+            None => self.defect.deadline(&self.managed),
         }
     }
 
@@ -204,21 +208,23 @@ impl LeaseState {
             self.placement.connection_failed();
         }
         self.repairs.correct(&mut input);
-        let LeaseState { id, managed, config, repairs, key, needs, .. } = self;
+        let LeaseState { id, managed, config, repairs, key, needs, defect, .. } = self;
         // The only call of the state machine, so that recordings are complete.
         let call = |lease: &mut Lease<Micros, Token>, input| {
             let transfers = lease.phase() == Phase::Idle && lease.is_adopting()
                 || lease.phase() == Phase::Held && lease.is_handing_over();
             let lacking = |needs| nodes_where(context.votes.nodes, |node| node.lacks(needs));
             let moment = needs.restrict(context.moment, config, lease, &input, lacking);
-            let output = lease.handle(config, moment, input);
+            let output = defect.handle(lease, config, moment, input);
             reporter.recorder.step(*id, moment, (input, transfers), &output, lease);
             if matches!(key, Key::Several(_)) {
                 repairs.sent(output.commands, lease.phase());
             }
             output
         };
-        let Output { commands, event } = managed.handle(config, now, input, random.next(), call);
+        let output = managed.handle(config, now, input, random.next(), call);
+        defect.reschedule(&mut managed.schedule, &output);
+        let Output { commands, event } = output;
         if let Some(event) = event {
             self.publish(event, context, reporter);
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
+use crate::defect::Defect;
 use crate::error::Loss;
 use crate::key::Key;
 use crate::protocol::placement::{Placement, Route};
@@ -161,6 +162,7 @@ pub(crate) struct LeaseTable {
     last_id: u64,
     /// How each lease starts to get its fencing token.
     fencing: Fencing,
+    defect: Defect,
     pub(crate) random: Random,
     reporter: Reporter,
 }
@@ -174,9 +176,14 @@ pub(crate) struct StepContext<'a> {
 }
 
 impl LeaseTable {
-    pub(crate) fn new(random: Random, reporter: Reporter, fencing: Fencing) -> LeaseTable {
+    pub(crate) fn new(
+        random: Random,
+        reporter: Reporter,
+        fencing: Fencing,
+        defect: Defect,
+    ) -> LeaseTable {
         let (leases, deadlines) = (BTreeMap::new(), BTreeSet::new());
-        LeaseTable { leases, deadlines, last_id: 0, fencing, random, reporter }
+        LeaseTable { leases, deadlines, last_id: 0, fencing, defect, random, reporter }
     }
 
     pub(crate) fn insert(&mut self, waiter: Box<Waiter>, placement: Placement) -> LeaseId {
@@ -189,7 +196,8 @@ impl LeaseTable {
             snapshot.attempts = waiter.attempts.count().saturating_add(1);
             false
         });
-        self.leases.insert(id, Box::new(LeaseState::new(id, waiter, self.fencing, placement)));
+        let lease = LeaseState::new(id, waiter, self.fencing, placement, self.defect);
+        self.leases.insert(id, Box::new(lease));
         id
     }
 

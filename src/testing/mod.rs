@@ -68,6 +68,7 @@ use redis::ConnectionAddr;
 use crate::client::Client;
 use crate::clock::Clock;
 use crate::connect_error::BadUrl;
+use crate::defect::Defect;
 use crate::endpoint::{Endpoint, host_port};
 use crate::protocol::slots::{SLOTS, slot};
 use crate::task::Task;
@@ -404,7 +405,7 @@ impl Nodes {
     /// differ from that of other hosts, and its clock runs faster than the time of the runtime by
     /// `drift_ppm` parts per million.
     pub fn host(&self, seed: u64, drift_ppm: i32) -> Host {
-        Host { nodes: self.clone(), seed, drift_ppm }
+        Host { nodes: self.clone(), seed, drift_ppm, defect: Defect::default() }
     }
 
     /// Returns the number of requests and leases that a client has not finished. Counts only locks
@@ -454,9 +455,18 @@ pub struct Host {
     nodes: Nodes,
     seed: u64,
     drift_ppm: i32,
+    defect: Defect,
 }
 
 impl Host {
+    /// Gives the state machine of the client a defect.
+    #[cfg(feature = "__mutants")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_mutant(self, mutant: Option<crate::protocol::Mutant>) -> Host {
+        Host { defect: Defect { mutant }, ..self }
+    }
+
     /// Returns a node with this URL, for instance behind Sentinels. Its hosts, and those that the
     /// servers announce, must be `node-0`, `node-1` and so on.
     ///
@@ -544,6 +554,10 @@ impl Environment {
     /// Runs the task of the client.
     pub(crate) async fn run(self, task: Task) {
         self.host.run(task).await;
+    }
+
+    pub(crate) fn defect(&self) -> Defect {
+        self.host.defect
     }
 
     pub(crate) fn clock(&self) -> Clock {

@@ -105,13 +105,18 @@ fn quorums_and_validity_are_only_computed_in_the_protocol() {
     }
 }
 
+/// Only a simulated host gives its client a mutant, and only with a feature that no other feature enables.
 #[test]
-fn the_library_uses_no_mutants() {
+fn no_build_of_a_user_has_a_mutant() {
     for (name, text) in sources("src") {
-        if !name.starts_with("src/protocol/") {
-            assert!(!text.contains("Mutant"), "{name}");
+        let may_plant = ["src/defect.rs", "src/testing/mod.rs"].contains(&name.as_str());
+        if !name.starts_with("src/protocol/") && !may_plant {
+            assert!(!text.contains("Mutant") && !text.contains("with_mutant"), "{name}");
         }
     }
+    let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
+    let (_, features) = manifest.split_once("[features]").unwrap();
+    assert!(features.contains("\n__mutants = ") && !features.contains("\"__mutants\""));
 }
 
 /// A file without a `mod` declaration is not compiled, and its tests silently do not run.

@@ -160,6 +160,19 @@ impl Mutant {
         config
     }
 
+    /// Whether the defect is in a script that the servers run, and not in the state machine.
+    pub fn is_of_script(self) -> bool {
+        matches!(
+            self,
+            Mutant::ReleaseAnyValue
+                | Mutant::ExtendAnyValue
+                | Mutant::ExtendRecreates
+                | Mutant::ExtendAddsTtl
+                | Mutant::AdoptAnyValue
+                | Mutant::AdoptRecreates
+        )
+    }
+
     /// Whether the script of `command` compares the key's value with the token.
     pub fn compares(self, command: Command) -> bool {
         match command {
