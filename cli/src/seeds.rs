@@ -53,11 +53,24 @@ fn profile_help() -> String {
     format!("The faults to inject: {}, or one kind of fault: {}", names(false), names(true))
 }
 
-/// The names of [`SeedOptions`], which the simulation of the complete client does not have.
+/// The names of [`SeedOptions`].
 pub(crate) const OPTION_NAMES: [&str; 7] =
     ["profile", "lifecycle", "extend", "transport", "nodes", "clients", "mutant"];
 
+/// Those that the simulation of the complete client does not have.
+#[cfg(servers)]
+pub(crate) const NOT_OF_CLIENT: [&str; 6] =
+    ["profile", "lifecycle", "extend", "transport", "nodes", "clients"];
+
 impl SeedOptions {
+    /// The options of a seed of the complete client.
+    #[cfg(servers)]
+    pub(crate) fn of_client(&self) -> Result<leasehold_client_sim::Options, Failure> {
+        let options = leasehold_client_sim::Options { mutant: self.mutant };
+        options.plan(0).validate().map_err(|error| Failure::Argument(error.to_string()))?;
+        Ok(options)
+    }
+
     pub(crate) fn options(&self) -> Result<Options, Failure> {
         let SeedOptions { profile, lifecycle, extend, transport, mutant, nodes, clients } = *self;
         if profile == Profile::HandOver && (lifecycle != Lifecycle::Joined || clients == Some(1)) {

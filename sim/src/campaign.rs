@@ -28,6 +28,11 @@ pub trait Statistics: Default + Send {
     /// What determines a run, apart from its seed.
     type Options: Copy + Debug + Default + Eq + Serialize + DeserializeOwned + Send + Sync;
 
+    /// Whether stored results have no field for these options.
+    fn leaves_out(_options: &Self::Options) -> bool {
+        false
+    }
+
     /// Adds the statistics of other runs.
     fn add(&mut self, other: &Self);
 
@@ -51,7 +56,7 @@ pub trait Statistics: Default + Send {
 pub struct Results<S: Statistics = Stats> {
     /// The version of this program. Another version may run a seed differently.
     pub version: String,
-    #[serde(default, skip_serializing_if = "has_no_size")]
+    #[serde(default, skip_serializing_if = "S::leaves_out")]
     pub options: S::Options,
     /// The seeds that were run.
     pub seeds: Range<u64>,
@@ -67,10 +72,6 @@ pub struct Results<S: Statistics = Stats> {
     pub stats: S,
     /// The duration in milliseconds. Merging adds up the durations.
     pub elapsed_ms: u64,
-}
-
-fn has_no_size<T>(_: &T) -> bool {
-    size_of::<T>() == 0
 }
 
 fn is_zero(number: &u64) -> bool {

@@ -47,7 +47,7 @@ pub use fault::{Fault, FaultPlan, FaultRate, Profile, UnknownProfile};
 pub use lease_stats::LeaseStats;
 pub use mutation::{Kill, MutantCampaign, mutant_campaigns};
 pub use notes::{Note, notes};
-pub use options::{MAX_CLIENTS, MAX_NODES, Options};
+pub use options::{MAX_CLIENTS, MAX_NODES, Options, mutant_by_name};
 pub use outcome::{Broken, Outcome};
 pub use plan::{Clocks, Latency, LongRun, Plan, Workload};
 pub use quantiles::{Quantiles, QuantilesError};

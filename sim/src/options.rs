@@ -73,19 +73,27 @@ mod by_name {
 }
 
 /// Serializes a mutant by its name.
-mod mutant_by_name {
+pub mod mutant_by_name {
     use leasehold_protocol::Mutant;
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    pub(super) fn serialize<S: Serializer>(
+    /// Writes the name, or null.
+    ///
+    /// # Errors
+    /// Those of the serializer.
+    pub fn serialize<S: Serializer>(
         mutant: &Option<Mutant>,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
         mutant.map(Mutant::name).serialize(serializer)
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+    /// Reads a name, or null.
+    ///
+    /// # Errors
+    /// No mutant has that name.
+    pub fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Option<Mutant>, D::Error> {
         let name = Option::<String>::deserialize(deserializer)?;

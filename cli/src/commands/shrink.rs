@@ -53,7 +53,7 @@ pub(crate) struct ShrinkArgs {
     property: Option<Property>,
     /// The seed is one of `sim --client`
     #[cfg(servers)]
-    #[arg(long, conflicts_with_all = crate::seeds::OPTION_NAMES, help_heading = RESEARCH)]
+    #[arg(long, conflicts_with_all = crate::seeds::NOT_OF_CLIENT, help_heading = RESEARCH)]
     #[arg(conflicts_with = "description")]
     client: bool,
 }
@@ -66,9 +66,9 @@ pub(crate) fn run(args: &ShrinkArgs) -> Result<ExitStatus, Failure> {
         ("--svg", args.svg.as_deref(), Kind::Picture),
     ])?;
     #[cfg(servers)]
-    if let Some(plan) = plan::load(&args.source.name, args.client)? {
+    if let Some(plan) = plan::load(&args.source.name, args.client, &args.seed_options)? {
         args.given.warn_for_plan();
-        return plan::shrink_plan(&plan, args.save.as_deref(), args.attempts, args.json);
+        return plan::shrink_plan(plan, args.save.as_deref(), args.attempts, args.json);
     }
     let mut run = args.source.load(&args.seed_options, args.property)?;
     run.end_at_main_failure();

@@ -1,5 +1,7 @@
 //! Loads a run from a file or a seed, and shows its steps and failures: for `replay` and `shrink`.
 
+#[cfg(servers)]
+pub(crate) mod client_run;
 pub(crate) mod findings;
 pub(crate) mod ignored;
 #[cfg(servers)]

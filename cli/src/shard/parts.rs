@@ -29,8 +29,14 @@ pub(crate) enum Kind {
 struct Fields {
     verdicts: Option<IgnoredAny>,
     findings: Option<IgnoredAny>,
-    options: Option<IgnoredAny>,
+    options: Option<Options>,
     stats: Option<IgnoredAny>,
+}
+
+/// The options of `sim --client` have no profile.
+#[derive(Deserialize)]
+struct Options {
+    profile: Option<IgnoredAny>,
 }
 
 /// One file.
@@ -56,7 +62,7 @@ impl Part {
         let kind = match parse_json(path, &text, "results", REMEDY)? {
             Fields { verdicts: Some(_), .. } if stamp.shard.is_some() => Kind::Check,
             Fields { findings: Some(_), .. } if stamp.shard.is_some() => Kind::SimFile,
-            Fields { options: Some(_), .. } => Kind::Sim,
+            Fields { options: Some(Options { profile: Some(_) }), .. } => Kind::Sim,
             Fields { stats: Some(_), findings: None, .. } => Kind::SimClient,
             Fields { .. } => return Err(invalid(format!("not a part of a campaign; {REMEDY}"))),
         };

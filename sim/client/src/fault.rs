@@ -110,6 +110,20 @@ impl FaultKind {
         matches!(self, FaultKind::SlotMove | FaultKind::CancelledSlotMove)
     }
 
+    /// Whether something happens when its time is over.
+    pub(crate) fn has_end(self) -> bool {
+        !matches!(
+            self,
+            FaultKind::RequestLoss
+                | FaultKind::ReplyLoss
+                | FaultKind::HalfOpen
+                | FaultKind::Reset
+                | FaultKind::Scripts
+                | FaultKind::Failover
+                | FaultKind::Restricted
+        )
+    }
+
     /// Whether the [`Operator`] performs it.
     pub(crate) fn is_operation(self) -> bool {
         self.promotes() || self.moves_slot()

@@ -19,6 +19,9 @@ const RESTART_GUARD: Duration = Duration::from_millis(RESTART_GUARD_MS);
 /// How long a client may need to replace its connections.
 const RECONNECT: Duration = Duration::from_millis(RECONNECT_MS);
 
+/// The key that all clients want at once.
+pub(crate) const CONTENDED: &str = "contended";
+
 /// Checks every client, one after another.
 pub(crate) async fn check_clients(monitor: &Monitor, clients: &[(usize, Client)]) {
     let plan = monitor.plan();
@@ -74,7 +77,7 @@ async fn check_contention(monitor: &Monitor, clients: &[(usize, Client)]) {
     // In a cluster, it must be at a shard whose connections have been used since the faults.
     let plan = monitor.plan();
     let used = plan.key_name(keys(plan).first().copied().unwrap_or(0));
-    let name = if plan.is_cluster() { format!("contended-{used}") } else { "contended".to_owned() };
+    let name = if plan.is_cluster() { format!("{CONTENDED}-{used}") } else { CONTENDED.to_owned() };
     for _ in 0..5 {
         let attempts = clients.iter().map(|(_, client)| {
             let client = client.clone();
@@ -86,7 +89,7 @@ async fn check_contention(monitor: &Monitor, clients: &[(usize, Client)]) {
             guards.extend(attempt.await.ok().flatten());
         }
         if guards.len() > 1 {
-            let text = format!("{} clients acquired a lock at the same time", guards.len());
+            let text = format!("{} clients acquired {name} at the same time", guards.len());
             monitor.violation(ViolationKind::Overlap, text);
         }
         if let Some(guard) = guards.pop() {
@@ -95,7 +98,7 @@ async fn check_contention(monitor: &Monitor, clients: &[(usize, Client)]) {
         }
     }
     if !clients.is_empty() {
-        let text = format!("none of {} clients got a free lock", clients.len());
+        let text = format!("none of {} clients got the free lock {name}", clients.len());
         monitor.violation(ViolationKind::NoWinner, text);
     }
 }
@@ -105,7 +108,7 @@ async fn check_fairness(monitor: &Monitor, clients: &[(usize, Client)]) {
     let [(_, first), .., (number, last)] = clients else { return };
     let tasks = [first.clone(), first.clone()].map(|client| {
         tokio::spawn(async move {
-            while let Ok(guard) = client.acquire("contended").await {
+            while let Ok(guard) = client.acquire(CONTENDED).await {
                 sleep(Duration::from_millis(100)).await;
                 let _ = guard.release().await;
             }
@@ -114,8 +117,8 @@ async fn check_fairness(monitor: &Monitor, clients: &[(usize, Client)]) {
     // One attempt of a waiting client falls into each pause of the other one, unless the network is
     // slow: then it may miss some.
     let several_turns = Duration::from_secs(60);
-    if last.acquire_within("contended", several_turns).await.is_err() {
-        let text = format!("client {number} did not get a lock that was released 600 times");
+    if last.acquire_within(CONTENDED, several_turns).await.is_err() {
+        let text = format!("client {number} did not get {CONTENDED}, which was released 600 times");
         monitor.violation(ViolationKind::Starved, text);
     }
     for task in tasks {
@@ -236,27 +239,28 @@ impl HealthCheck<'_> {
         }
         sleep(Duration::from_millis(self.monitor.plan().ttl_ms * 3 / 2)).await;
         if let Err(loss) = guard.ensure_held() {
-            self.stuck(format!("lost a lock without a fault: {loss}"));
+            self.stuck(format!("lost {} without a fault: {loss}", guard.key()));
         } else if let Err(error) = guard.extend().await {
-            self.stuck(format!("cannot renew a lock: {error}"));
+            self.stuck(format!("cannot renew {}: {error}", guard.key()));
         } else if repairs && self.monitor.nodes().holding(guard.key()) < self.monitor.nodes().len()
         {
-            self.stuck("did not restore a lost key".to_owned());
+            self.stuck(format!("did not restore {}, which a node had lost", guard.key()));
         }
     }
 
     /// Returns when all nodes have had time to acknowledge the release.
     async fn releases(&self, guard: Guard) {
+        let key = guard.key().to_owned();
         match guard.release().await {
             Ok(released) if released.unsettled.is_empty() => {
                 sleep(self.monitor.plan().round_trip()).await;
             }
             Ok(released) => {
                 let nodes = released.unsettled.join(", ");
-                self.stuck(format!("released a lock, but {nodes} did not acknowledge it"));
+                self.stuck(format!("released {key}, but {nodes} did not acknowledge it"));
             }
             Err(ReleaseError::Closed) => self.stuck("has stopped working".to_owned()),
-            Err(error) => self.stuck(format!("cannot release a lock: {error}")),
+            Err(error) => self.stuck(format!("cannot release {key}: {error}")),
         }
     }
 }

@@ -17,11 +17,12 @@ mod plan;
 mod run;
 mod shrink;
 mod stats;
+mod story;
 mod tickets;
 mod timeline;
 mod workload;
 
-pub use campaign::{Results, campaign};
+pub use campaign::{Options, Results, campaign};
 pub use deployment::history::Cause;
 pub use deployment::{Deployment, Topology};
 pub use episode::Episode;

@@ -17,7 +17,7 @@ use crate::plan::{ClientPlan, Plan};
 use crate::run::Outcome;
 use crate::stats::{Situation, Stats};
 use crate::tickets::Tickets;
-use crate::timeline::Entry;
+use crate::timeline::{Entry, PREDICTION, VIOLATION};
 
 /// Something that must never happen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,6 +86,11 @@ enum_table! {
 }
 
 impl ViolationKind {
+    /// Sorts the worst first. A run that the model does not permit comes last, because that says least about the harm.
+    pub fn rank(self) -> impl Ord {
+        (self == ViolationKind::Model, self)
+    }
+
     /// Its entry in the catalogue of all commands.
     pub fn failure(self) -> LockFailure {
         match self {
@@ -149,7 +154,7 @@ impl Monitor {
     /// Must be called in a tokio runtime.
     pub(crate) fn new(plan: &Plan, nodes: Nodes, has_timeline: bool) -> Monitor {
         let host = |(number, client): (usize, &ClientPlan)| {
-            nodes.host(plan.host_seed(number), client.drift_ppm)
+            nodes.host(plan.host_seed(number), client.drift_ppm).with_mutant(plan.mutant)
         };
         let hosts = plan.clients.iter().enumerate().map(host).collect();
         Monitor(Arc::new(Shared {
@@ -237,19 +242,18 @@ impl Monitor {
 
     pub(crate) fn fault_begins(&self, fault: Fault) {
         self.state().stats.faults.count(fault.kind, self.0.plan.seed);
-        self.tell(|| {
-            let client = fault.client.map(|client| format!(" for client {client}"));
-            let what = format!("{}{} begins", fault.kind.name(), client.unwrap_or_default());
-            (format!("node {}", fault.node), what)
-        });
+        self.tell(|| (format!("node {}", fault.node), fault.in_words()));
     }
 
     pub(crate) fn fault_ends(&self, fault: Fault) {
-        self.tell(|| (format!("node {}", fault.node), format!("{} ends", fault.kind.name())));
+        if fault.kind.has_end() {
+            let what = || format!("has the fault \"{}\" no more", fault.kind.name());
+            self.tell(|| (format!("node {}", fault.node), what()));
+        }
     }
 
     pub(crate) fn violation(&self, kind: ViolationKind, text: String) {
-        self.tell(|| (String::from("***"), format!("{}: {text}", kind.name())));
+        self.tell(|| (String::from(VIOLATION), format!("{}: {text}", kind.name())));
         let violation = Violation { at_ms: self.now_ms(), kind, text };
         self.state().violations.push(violation);
     }
@@ -257,7 +261,7 @@ impl Monitor {
     /// Reports two holders or a token that is too small, with the cause for which it is no failure.
     pub(crate) fn predicted(&self, kind: ViolationKind, cause: Cause, text: String) {
         self.tell(|| {
-            (String::from("predicted"), format!("{} ({}): {text}", kind.name(), cause.name()))
+            (String::from(PREDICTION), format!("{} ({}): {text}", kind.name(), cause.name()))
         });
         let violation = Violation { at_ms: self.now_ms(), kind, text };
         self.state().predicted.push(Predicted { cause, violation });

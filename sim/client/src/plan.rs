@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use leasehold::testing::rng::Rng;
 use leasehold_protocol::node_set::MAX_NODES;
-use leasehold_protocol::{Settings, Span};
+use leasehold_protocol::{Mutant, Settings, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::deployment::{Deployment, hash_tag};
@@ -35,6 +35,9 @@ pub struct Plan {
     /// applies.
     #[serde(default, skip_serializing_if = "is_default")]
     pub repair: Option<bool>,
+    /// The defect in the state machine of every client, if any.
+    #[serde(default, skip_serializing_if = "is_default", with = "leasehold_sim::mutant_by_name")]
+    pub mutant: Option<Mutant>,
     /// What is tried when the faults are over and the clients have recovered.
     #[serde(default, skip_serializing_if = "is_default")]
     pub episode: Option<Episode>,
@@ -170,6 +173,13 @@ impl Plan {
         }
         if self.delay_ms == 0 {
             return invalid("`delay_ms` is 0; it must be at least 1".to_owned());
+        }
+        if let Some(mutant) = self.mutant.filter(|mutant| mutant.is_of_script()) {
+            return invalid(format!(
+                "the mutant {} is a defect of a script, and the complete client sends its real scripts; \
+                 choose a mutant of the state machine, such as quorum-less-one",
+                mutant.name()
+            ));
         }
         if let Some(deployment) = &self.deployment {
             deployment.validate(self).map_err(PlanError::Value)?;
@@ -321,6 +331,7 @@ impl Plan {
             recount: !seed.is_multiple_of(4),
             wake_up: rng.percent(30),
             repair: draw_repair(seed, rng),
+            mutant: None,
             episode: None,
             deployment: None,
             clients: (0..clients).map(|_| ClientPlan::draw(keys, DURATION_MS, rng)).collect(),

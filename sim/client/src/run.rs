@@ -34,6 +34,13 @@ pub struct Outcome {
     pub timeline: Vec<Entry>,
 }
 
+impl Outcome {
+    /// The first violation of the worst kind.
+    pub fn main_violation(&self) -> Option<&Violation> {
+        self.violations.iter().min_by_key(|violation| violation.kind.rank())
+    }
+}
+
 pub fn simulate(plan: &Plan) -> Outcome {
     run(plan, false)
 }

@@ -4,6 +4,7 @@ use leasehold_sim::{Counter, ENOUGH_FOR_RARE, ENOUGH_SEEDS, Statistics};
 use leasehold_world::enum_table;
 use serde::{Deserialize, Serialize};
 
+use crate::campaign::Options;
 use crate::deployment::history::Cause;
 use crate::fault::FaultKind;
 use crate::monitor::ViolationKind;
@@ -74,7 +75,11 @@ pub struct Stats {
 }
 
 impl Statistics for Stats {
-    type Options = ();
+    type Options = Options;
+
+    fn leaves_out(options: &Options) -> bool {
+        *options == Options::default()
+    }
 
     fn add(&mut self, other: &Stats) {
         self.virtual_ms = self.virtual_ms.saturating_add(other.virtual_ms);
@@ -85,7 +90,7 @@ impl Statistics for Stats {
         self.predicted_tokens.add(&other.predicted_tokens);
     }
 
-    fn not_covered(&self, (): &(), runs: u64) -> Vec<&'static str> {
+    fn not_covered(&self, _: &Options, runs: u64) -> Vec<&'static str> {
         if runs < ENOUGH_SEEDS {
             return Vec::new();
         }

@@ -7,6 +7,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::monitor::Monitor;
 
+// Who an entry is about, if that is neither a client nor a node.
+pub(crate) const VIOLATION: &str = "***";
+pub(crate) const PREDICTION: &str = "predicted";
+
+// The first words of the entries that make up a lease.
+pub(crate) const WANTS: &str = "wants";
+pub(crate) const DENIED: &str = "was denied";
+pub(crate) const ACQUIRED: &str = "acquired";
+pub(crate) const RENEWED: &str = "renewed";
+const LOST: &str = "lost";
+const RELEASED: &str = "released";
+const HANDED: &str = "handed";
+pub(crate) const ENDS_OF_LEASE: [&str; 3] = [LOST, RELEASED, HANDED];
+
 /// Something that happened in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
@@ -34,18 +48,18 @@ pub(crate) fn add(monitor: &Monitor, number: usize, event: &Event) {
 
 fn describe(event: &Event) -> String {
     match event {
-        Event::Acquired { key, denied: 0, .. } => format!("acquired {key}"),
+        Event::Acquired { key, denied: 0, .. } => format!("{ACQUIRED} {key}"),
         Event::Acquired { key, denied, .. } => {
-            format!("acquired {key} in attempt {}", denied.saturating_add(1))
+            format!("{ACQUIRED} {key} in attempt {}", denied.saturating_add(1))
         }
         Event::Denied { key, attempt, votes } => {
-            format!("was denied {key} in attempt {attempt}: {votes}")
+            format!("{DENIED} {key} in attempt {attempt}: {votes}")
         }
-        Event::Extended { key, .. } => format!("renewed {key}"),
+        Event::Extended { key, .. } => format!("{RENEWED} {key}"),
         Event::RenewalFailed { key, votes } => format!("could not renew {key}: {votes}"),
-        Event::Lost { key, loss, .. } => format!("lost {key}: {loss}"),
-        Event::Released { key } => format!("released {key}"),
-        Event::HandedOver { key } => format!("handed {key} over"),
+        Event::Lost { key, loss, .. } => format!("{LOST} {key}: {loss}"),
+        Event::Released { key } => format!("{RELEASED} {key}"),
+        Event::HandedOver { key } => format!("{HANDED} {key} over"),
         Event::Unsettled { key, nodes } => {
             format!("got no acknowledgement for the release of {key} from {}", nodes.join(", "))
         }

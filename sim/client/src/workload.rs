@@ -19,6 +19,7 @@ use crate::monitor::{Monitor, ViolationKind};
 use crate::plan::{ClientEnd, EndKind, Pause, Request};
 use crate::run::connect;
 use crate::stats::Situation;
+use crate::timeline::WANTS;
 
 /// Longer than any request takes, with pauses.
 const REQUEST_LIMIT: Duration = Duration::from_secs(180);
@@ -37,17 +38,16 @@ pub(crate) async fn run_client(monitor: Monitor, number: usize) -> Option<Client
     let requests: Vec<JoinHandle<()>> = requests.collect();
     if let Some(ClientEnd { at_ms, kind }) = plan.end {
         sleep_until(monitor.at(at_ms)).await;
+        monitor.tell(|| (format!("client {number}"), kind.in_words().to_owned()));
         match kind {
             EndKind::Shutdown => {
                 monitor.count(Situation::Shutdown);
-                monitor.tell(|| (format!("client {number}"), "is shut down".to_owned()));
                 if client.shutdown().await.is_err() {
                     monitor.violation(ViolationKind::Broken, format!("client {number} had ended"));
                 }
             }
             EndKind::Crash => {
                 monitor.count(Situation::Crashed);
-                monitor.tell(|| (format!("client {number}"), "is killed".to_owned()));
                 monitor.host(number).crash();
                 requests.iter().for_each(JoinHandle::abort);
                 monitor.forget(number);
@@ -86,7 +86,7 @@ async fn pause(monitor: Monitor, number: usize) {
 async fn run_request(monitor: Monitor, client: Client, number: usize, request: Request) {
     sleep_until(monitor.at(request.at_ms)).await;
     let names = request.keys.iter().map(|&key| monitor.plan().key_name(key)).collect::<Vec<_>>();
-    monitor.tell(|| (format!("client {number}"), format!("wants {}", names.join(", "))));
+    monitor.tell(|| (format!("client {number}"), format!("{WANTS} {}", names.join(", "))));
     let lock = client.lock_all(names);
     let lock = if monitor.plan().clients[number].fenced { lock.fenced() } else { lock };
     let user = User { monitor, number, request };
@@ -237,7 +237,8 @@ impl User {
     fn check_release(&self, began_ms: u64) {
         let took = Duration::from_millis(self.monitor.now_ms() - began_ms);
         if self.has_working_majority() && took > self.monitor.plan().round_trip() {
-            let text = format!("client {} needed {took:?} for a release", self.number);
+            let text =
+                format!("client {} needed {took:?} to release {}", self.number, self.key_names());
             self.monitor.violation(ViolationKind::Slow, text);
         }
     }

@@ -7,7 +7,7 @@ mod deployments;
 mod episodes;
 
 use leasehold_client_sim::{
-    Fault, FaultKind, Plan, ViolationKind, campaign, replay, shrink, simulate,
+    Fault, FaultKind, Options, Plan, ViolationKind, campaign, replay, shrink, simulate,
 };
 
 /// A plan without faults, and with one fault of a single node.
@@ -33,8 +33,8 @@ fn plan(fault: Option<FaultKind>) -> Plan {
 #[test]
 #[ignore = "slow"]
 fn runs_are_the_same_everywhere() {
-    let one = campaign(0..200, 1, &|_| true);
-    let three = campaign(0..200, 3, &|_| true);
+    let one = campaign(0..200, Options::default(), 1, &|_| true);
+    let three = campaign(0..200, Options::default(), 3, &|_| true);
     assert_eq!(one, three);
     assert_eq!(format!("{:016x}", one.digest), "ed2c7610161685cd");
 }

@@ -72,7 +72,7 @@ pub(crate) struct ReplayArgs {
     json: bool,
     /// The seed is one of `sim --client`
     #[cfg(servers)]
-    #[arg(long, conflicts_with_all = crate::seeds::OPTION_NAMES, help_heading = crate::help::LIBRARY)]
+    #[arg(long, conflicts_with_all = crate::seeds::NOT_OF_CLIENT, help_heading = crate::help::LIBRARY)]
     #[arg(conflicts_with = "description")]
     client: bool,
     #[command(flatten)]
@@ -104,9 +104,9 @@ fn replay(args: &ReplayArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Fa
         ("--junit", args.junit.as_deref(), Kind::Junit),
     ])?;
     #[cfg(servers)]
-    if let Some(plan) = plan::load(&args.source.name, args.client)? {
+    if let Some(plan) = plan::load(&args.source.name, args.client, &args.seed_options)? {
         args.given.warn_for_plan();
-        return plan::replay_plan(&plan, args.save.as_deref(), args.json);
+        return plan::replay_plan(&plan, args.save.as_deref(), args.verbose, args.json);
     }
     let conclusion = match recheck::load(args, &limits)? {
         Loaded::Run(run) => show(args, run, None),

@@ -1,29 +1,47 @@
 //! `leasehold sim --client`: the simulation of the complete client.
 
-use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use indicatif::HumanCount;
 use leasehold_client_sim::{
-    Cause, FaultKind, Plan, Results, Situation, Stats, campaign, shrink, simulate,
+    Cause, FaultKind, Plan, Results, Situation, Stats, ViolationKind, campaign, simulate,
 };
 use leasehold_world::counted;
 
 use super::report::{STATISTICS, count};
 use super::results::Stamped;
 use super::{Output, SimArgs};
-use crate::exit::{ExitStatus, Failure, print_line};
+use crate::ci::{TestCase, TestResult};
+use crate::exit::{ExitStatus, Failure};
+use crate::layout::shell_word;
 use crate::output::write;
-use crate::playback::plan::{EXTENSION, success};
+use crate::playback::client_run::{add_reduced_failure, reduced, success};
+use crate::playback::plan::EXTENSION;
 use crate::report::{Level, Report};
 
+/// The first seed with a kind of violation.
+struct Failing {
+    kind: ViolationKind,
+    seed: u64,
+    /// Its reduced plan, if that is shown or saved.
+    plan: Option<Plan>,
+    /// Where that plan was saved.
+    path: Option<PathBuf>,
+}
+
 /// Runs `leasehold sim --client`.
-pub(super) fn run(args: &SimArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure> {
+pub(super) fn run(
+    args: &SimArgs,
+    stop: &AtomicBool,
+    tests: &mut Vec<TestCase>,
+) -> Result<ExitStatus, Failure> {
+    let options = args.seed_options.of_client()?;
     let results = super::simulate(args, stop, |seeds, threads, progress| {
-        campaign(seeds, threads, &|results| progress(results.runs(), results.failed))
+        campaign(seeds, options, threads, &|results| progress(results.runs(), results.failed))
     })?;
-    print_and_save(&results, &args.output, args.verbose, stop)
+    print_and_save(&results, &args.output, args.verbose, stop, tests)
 }
 
 /// Prints the results and saves failing seeds.
@@ -32,20 +50,66 @@ pub(super) fn print_and_save(
     output: &Output,
     verbose: bool,
     stop: &AtomicBool,
+    tests: &mut Vec<TestCase>,
 ) -> Result<ExitStatus, Failure> {
-    report(stamped, verbose).print(output.json)?;
-    if let Some(folder) = output.folder(&stamped.stamp, stamped.results.failed > 0) {
-        save(stamped, folder, output.json, stop)?;
+    let results = &stamped.results;
+    let mut failing = failing(results);
+    tests.extend(failing.iter().map(|it| test_case(results, it)));
+    let folder = output.folder(&stamped.stamp, results.failed > 0);
+    let shown = usize::from(!output.json);
+    for it in failing.iter_mut().take(if folder.is_some() { usize::MAX } else { shown }) {
+        let plan = results.options.plan(it.seed);
+        // Merged results can come from a build that runs the seed differently.
+        let fails = simulate(&plan).violations.iter().any(|violation| violation.kind == it.kind);
+        it.plan = fails.then(|| reduced(&plan, it.kind, stop));
+    }
+    // The results are printed even if a plan cannot be written.
+    let saved = folder.map_or(Ok(()), |folder| save(stamped, &mut failing, folder));
+    report(stamped, &failing, verbose).print(output.json)?;
+    saved?;
+    if let Some(mutant) = results.options.mutant
+        && stamped.status() == ExitStatus::Success
+        && stamped.stamp.is_whole()
+    {
+        return Err(Failure::unnoticed(
+            mutant.name(),
+            "more seeds, or `leasehold check --mutants`",
+        ));
     }
     Ok(stamped.status())
 }
 
-fn report(stamped: &Stamped<Stats>, verbose: bool) -> Report<&Stamped<Stats>> {
+/// One for each kind of violation, the worst first.
+fn failing(results: &Results) -> Vec<Failing> {
+    let first_seeds = results.stats.violations.iter().map(|(kind, count)| (kind, count.first_seed));
+    let failing = first_seeds.map(|(kind, seed)| Failing { kind, seed, plan: None, path: None });
+    let mut failing = Vec::from_iter(failing);
+    failing.sort_by_key(|it| it.kind.rank());
+    failing
+}
+
+fn report<'a>(
+    stamped: &'a Stamped<Stats>,
+    failing: &[Failing],
+    verbose: bool,
+) -> Report<&'a Stamped<Stats>> {
     let results = &stamped.results;
-    let Results { seeds, failed, stats, elapsed_ms, .. } = results;
+    let Results { seeds, failed, stats, elapsed_ms, options, .. } = results;
     let mut report = Report::new(stamped);
-    report.heading(1, format!("Seeds {}..{} of the complete client", seeds.start, seeds.end));
-    if verbose || stamped.status() != ExitStatus::Success {
+    let mutant = options.mutant.map_or(String::new(), |it| format!(", mutant {}", it.name()));
+    let title = format!("Seeds {}..{} of the complete client{mutant}", seeds.start, seeds.end);
+    report.heading(1, title);
+    if let Some(worst) = failing.first() {
+        worst.plan.iter().for_each(|plan| add_reduced_failure(&mut report, plan, worst.kind));
+        report.text("To replay the seed, and the reduced plan if that was saved:");
+        report.code(replay_command(results, worst.seed));
+        for path in
+            failing.iter().take(if verbose { usize::MAX } else { 1 }).flat_map(|it| &it.path)
+        {
+            report.code(format!("leasehold replay {}", shell_word(path)));
+        }
+    }
+    if verbose {
         count(&mut report, "Faults injected", &stats.faults, FaultKind::name);
         count(&mut report, "Situations covered", &stats.situations, Situation::name);
         let id = |cause: Cause| cause.failure().id();
@@ -66,41 +130,47 @@ fn report(stamped: &Stamped<Stats>, verbose: bool) -> Report<&Stamped<Stats>> {
     stamped.add_to(&mut report);
     if *failed == 0 {
         let mut predicted = stats.predicted_overlaps.iter().chain(stats.predicted_tokens.iter());
-        report.finding(stamped.level_of_success(), success(predicted.next().is_some()), "");
+        let level = if options.mutant.is_some() { Level::Note } else { stamped.level_of_success() };
+        report.finding(level, success(predicted.next().is_some()), "");
     } else {
-        let text = format!("{failed} of {} had a violation", counted(results.runs(), "seed"));
-        report.finding(Level::Error, text, "replay one of them:");
-        if let Some((kind, count)) =
-            stats.violations.iter().min_by_key(|(_, count)| count.first_seed)
-        {
-            report.code(format!("leasehold replay --client {}", count.first_seed));
-            report.text(kind.failure().hint());
-        }
+        let label = format!("{failed} of {} had a violation: ", counted(results.runs(), "seed"));
+        report.names(Level::Error, &label, failing.iter().map(|it| it.kind.failure().id()));
     }
     report
 }
 
-/// Writes the first seed with each kind of violation as a plan. Once `stop` is set, the remaining plans
-/// are written without being shrunk.
-fn save(
-    stamped: &Stamped<Stats>,
-    folder: &Path,
-    silent: bool,
-    stop: &AtomicBool,
-) -> Result<(), Failure> {
-    for (kind, count) in stamped.results.stats.violations.iter() {
-        let name = kind.name().replace(' ', "-");
-        let path = folder.join(format!("client/{}-{name}.{EXTENSION}", count.first_seed));
-        let plan = Plan::from_seed(count.first_seed);
-        if simulate(&plan).violations.iter().all(|violation| violation.kind != kind) {
+fn replay_command(results: &Results, seed: u64) -> String {
+    let mutant = results.options.mutant.map(|it| format!(" --mutant {}", it.name()));
+    format!("leasehold replay --client {seed}{}", mutant.unwrap_or_default())
+}
+
+fn test_case(results: &Results, failing: &Failing) -> TestCase {
+    let failure = failing.kind.failure();
+    let times = results.stats.violations.of(failing.kind);
+    let seeds = counted(results.runs(), "seed");
+    TestCase {
+        suite: "leasehold sim".to_owned(),
+        name: failure.id().to_owned(),
+        result: TestResult::Failed,
+        message: format!("{} In {times} of {seeds}.", failure.labelled()),
+        details: vec![replay_command(results, failing.seed)],
+        ..TestCase::default()
+    }
+}
+
+/// Writes the reduced plans.
+fn save(stamped: &Stamped<Stats>, failing: &mut [Failing], folder: &Path) -> Result<(), Failure> {
+    let mutant = stamped.results.options.mutant.map(|it| format!("-{}", it.name()));
+    let folder = folder.join(format!("client{}", mutant.unwrap_or_default()));
+    for it in failing {
+        let name = it.kind.name().replace(' ', "-");
+        let path = folder.join(format!("{}-{name}.{EXTENSION}", it.seed));
+        let Some(plan) = &it.plan else {
             stamped.not_reproduced(path)?;
             continue;
-        }
-        let plan = shrink(&plan, kind, &mut |_| !stop.load(Ordering::Relaxed));
+        };
         write(&path, &format!("{plan}\n"))?;
-        if !silent {
-            print_line(format!("Saved {}", path.display()));
-        }
+        it.path = Some(path);
     }
     Ok(())
 }

@@ -64,7 +64,7 @@ pub(crate) struct SimArgs {
     output: Output,
     /// Simulate Leasehold's complete library, with simulated servers, instead of a model of it
     #[cfg(servers)]
-    #[arg(long, conflicts_with_all = OPTION_NAMES, conflicts_with = "file")]
+    #[arg(long, conflicts_with_all = crate::seeds::NOT_OF_CLIENT, conflicts_with = "file")]
     #[arg(help_heading = crate::help::LIBRARY)]
     client: bool,
     #[command(flatten)]
@@ -101,7 +101,7 @@ fn dispatch(args: &SimArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Fai
     }
     #[cfg(servers)]
     if args.client {
-        return client::run(args, &stop);
+        return client::run(args, &stop, tests);
     }
     if let [first, second, ..] = &args.file[..] {
         return Err(Failure::Argument(format!(
@@ -140,6 +140,7 @@ pub(crate) fn merge(
             output,
             false,
             &stop,
+            tests,
         ),
         #[cfg(not(servers))]
         Kind::SimClient => Err(Failure::Argument(
@@ -208,7 +209,7 @@ fn print_and_save(
 ) -> Result<ExitStatus, Failure> {
     let results = &stamped.results;
     tests.extend(report::failures(results));
-    report::report(stamped, verbose).print(output.json)?;
+    report::report(stamped, verbose, output.json).print(output.json)?;
     if let Some(folder) =
         output.folder(&stamped.stamp, results.failed > 0 && must_hold(&results.options))
     {

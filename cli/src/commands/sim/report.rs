@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use indicatif::HumanCount;
-use leasehold_sim::{Cause, Counter, Fault, ReportKind, Results, Stats};
+use leasehold_sim::{
+    Cause, Counter, Fault, ReportKind, Results, Stats, record_breaking, shrink_keeping_durations,
+};
 use leasehold_world::{Property, counted};
 use serde::Serialize;
 
 use super::results::Stamped;
 use crate::ci::{TestCase, TestResult};
-use crate::exit::ExitStatus;
+use crate::lock::lanes;
 use crate::report::{Level, Report};
 use crate::seeds::command_line;
 
@@ -17,14 +19,21 @@ use crate::seeds::command_line;
 pub(super) const STATISTICS: &str =
     "`sim --verbose` and --json count the faults and the situations that occurred.";
 
-pub(super) fn report(stamped: &Stamped<Stats>, verbose: bool) -> Report<&Stamped<Stats>> {
+pub(super) fn report(
+    stamped: &Stamped<Stats>,
+    verbose: bool,
+    json: bool,
+) -> Report<&Stamped<Stats>> {
     let results = &stamped.results;
     let Results { options, seeds, failed, stats, .. } = results;
     let arguments = command_line(options);
     let options = if arguments.is_empty() { String::new() } else { format!(" with{arguments}") };
     let mut report = Report::new(stamped);
     report.heading(1, format!("Seeds {}..{}{options}", seeds.start, seeds.end));
-    if verbose || stamped.status() != ExitStatus::Success {
+    if !json {
+        add_worst_failure(&mut report, results);
+    }
+    if verbose {
         statistics(&mut report, stats);
     } else {
         report.text(STATISTICS);
@@ -37,20 +46,31 @@ pub(super) fn report(stamped: &Stamped<Stats>, verbose: bool) -> Report<&Stamped
             if results.options.mutant.is_some() { Level::Note } else { stamped.level_of_success() };
         report.finding(level, "no failure", "");
     } else {
-        let text = format!("{failed} of {} had a failure", counted(results.runs(), "seed"));
-        report.finding(Level::Error, text, "");
-        let worst = stats
-            .broken
-            .iter()
-            .min_by_key(|(it, _)| (*it != Property::NoStrayMessage, !it.harms_users()));
-        worst.into_iter().for_each(|(property, count)| {
-            let failure = property.failure();
-            report.finding(Level::Error, failure.labelled(), failure.remedy());
-            report.code(replay_command(results, property, count.first_seed));
-            report.text(failure.hint());
-        });
+        let label = format!("{failed} of {} had a failure: ", counted(results.runs(), "seed"));
+        report.names(Level::Error, &label, worst_first(stats).map(|(it, _)| it.failure().id()));
     }
     report
+}
+
+/// The violated properties, each with its first seed.
+fn worst_first(stats: &Stats) -> impl Iterator<Item = (Property, u64)> {
+    let mut broken = Vec::from_iter(stats.broken.iter().map(|(it, count)| (it, count.first_seed)));
+    broken.sort_by_key(|(it, _)| (*it != Property::NoStrayMessage, !it.harms_users()));
+    broken.into_iter()
+}
+
+fn add_worst_failure<T: Serialize>(report: &mut Report<T>, results: &Results) {
+    let Some((property, seed)) = worst_first(&results.stats).next() else { return };
+    let failure = property.failure();
+    report.finding(Level::Error, failure.labelled(), "");
+    // Merged results can come from a build that runs the seed differently.
+    if let Some(trace) = record_breaking(seed, &results.options, property) {
+        let shrunk = shrink_keeping_durations(&trace, &mut |_| true);
+        report.code(lanes(&shrunk.map_or(trace, |shrunk| shrunk.trace)));
+    }
+    report.advice(failure.remedy());
+    report.code(replay_command(results, property, seed));
+    report.text(failure.hint());
 }
 
 /// Adds the tables of what happened.

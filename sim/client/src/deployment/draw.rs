@@ -26,6 +26,7 @@ impl Plan {
             recount: !seed.is_multiple_of(4),
             wake_up: rng.percent(30),
             repair: draw_repair(seed, rng),
+            mutant: None,
             episode: None,
             deployment: Some(deployment.clone()),
             clients: (0..rng.between(2, 4))
