@@ -334,7 +334,7 @@ failures! {
         "An adoption that could not succeed made its ticket useless."
         REPORT_IT;
     WrongError "wrong_error" ["blame"]
-        "An error blamed a server that had no time to answer."
+        "An error, an event or a status did not say what had really happened."
         REPORT_IT;
     FalseOutage "false_outage" []
         "An error did not say that another client held the lock, although most servers worked."

@@ -391,7 +391,7 @@ impl FaultyNodes {
 const START_US: i64 = 1_800_000_000_000_000;
 
 /// Every other server has commands that replace scripts. Their wall clocks differ by up to 10 seconds.
-fn server_options(is_restricted: bool, seed: u64) -> Options {
+pub(crate) fn server_options(is_restricted: bool, seed: u64) -> Options {
     let (version, rules) = if seed.is_multiple_of(2) {
         (Version::REDIS_7_0, "on nopass ~* &* +@all -@dangerous")
     } else {

@@ -248,7 +248,7 @@ impl Monitor {
 
     /// The value of `key` at a node, and for how long it will be stored. In a deployment, the server
     /// counts at which a client with the latest news would find it.
-    fn stored(&self, node: usize, key: &str) -> Option<(Vec<u8>, Duration)> {
+    pub(crate) fn stored(&self, node: usize, key: &str) -> Option<(Vec<u8>, Duration)> {
         let at = |server| {
             self.nodes().server(server, |server, now| {
                 let stored = server.keys(now).find(|stored| stored.name == key.as_bytes())?;

@@ -26,6 +26,7 @@ pub use campaign::{Options, Results, campaign};
 pub use deployment::history::Cause;
 pub use deployment::{Deployment, Topology};
 pub use episode::Episode;
+pub use episode::feature::Feature;
 pub use fault::{Fault, FaultKind};
 pub use monitor::{Predicted, Violation, ViolationKind};
 pub use plan::{ClientEnd, ClientPlan, EndKind, Pause, Plan, PlanError, Request};

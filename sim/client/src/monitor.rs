@@ -65,7 +65,7 @@ enum_table! {
     Retries  "too many attempts";
     /// A client stopped working.
     Broken   "client broken";
-    /// An error blames a node that had no time to answer.
+    /// An error, an event or a status is untrue, as when it blames a node that had no time to answer.
     Blame    "wrong error";
     /// A client did something that is impossible in the model of the model checker.
     Model    "not in the model";
@@ -201,6 +201,12 @@ impl Monitor {
 
     pub(crate) fn host(&self, client: usize) -> &Host {
         &self.0.hosts[client]
+    }
+
+    /// The machine of a client that the plan does not have.
+    pub(crate) fn spare_host(&self) -> Host {
+        let plan = self.plan();
+        self.nodes().host(plan.host_seed(plan.clients.len()), 0).with_mutant(plan.mutant)
     }
 
     pub(crate) fn at(&self, at_ms: u64) -> Instant {

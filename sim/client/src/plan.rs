@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::deployment::{Deployment, hash_tag};
 use crate::episode::Episode;
+use crate::episode::feature::Feature;
 use crate::fault::{DRIFT_PPM, Fault, FaultKind};
 
 /// Everything that determines a run. All times are in milliseconds since its start.
@@ -41,6 +42,9 @@ pub struct Plan {
     /// What is tried when the faults are over and the clients have recovered.
     #[serde(default, skip_serializing_if = "is_default")]
     pub episode: Option<Episode>,
+    /// What is tried after that.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub feature: Option<Feature>,
     /// Set if the only node is a primary with Sentinels, or a cluster.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deployment: Option<Deployment>,
@@ -189,6 +193,11 @@ impl Plan {
                 "this `episode` needs {premise}; change the plan or remove it"
             ));
         }
+        if let Some(premise) = self.feature.and_then(|feature| feature.unmet_premise(self)) {
+            return invalid(format!(
+                "this `feature` needs {premise}; change the plan or remove it"
+            ));
+        }
         let nodes = self.servers();
         for (index, fault) in self.faults.iter().enumerate() {
             if fault.node >= nodes || fault.client.is_some_and(|client| client >= clients) {
@@ -306,7 +315,7 @@ const DURATION_MS: u64 = 60_000;
 impl Plan {
     /// Draws a plan: a virtual minute with up to eight clients, eight keys and many faults.
     /// Every third seed has a [`Deployment`] instead of independent nodes, and every seventh has
-    /// hand-overs. Most end with an [`Episode`].
+    /// hand-overs. Most end with an [`Episode`] and a [`Feature`].
     pub fn from_seed(seed: u64) -> Plan {
         let mut plan =
             if seed % 3 == 1 { Plan::with_deployment(seed) } else { Plan::with_nodes(seed) };
@@ -314,6 +323,7 @@ impl Plan {
             plan.draw_hand_overs();
         }
         plan.episode = Episode::draw(&plan);
+        plan.feature = Feature::draw(&plan);
         plan
     }
 
@@ -333,6 +343,7 @@ impl Plan {
             repair: draw_repair(seed, rng),
             mutant: None,
             episode: None,
+            feature: None,
             deployment: None,
             clients: (0..clients).map(|_| ClientPlan::draw(keys, DURATION_MS, rng)).collect(),
             faults: Vec::new(),

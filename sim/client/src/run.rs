@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::testing::panics;
-use leasehold::{Builder, Client};
+use leasehold::testing::{Host, panics};
+use leasehold::{Builder, Client, Endpoint};
 use leasehold_record::Recorder;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -98,32 +98,41 @@ async fn run_all(monitor: Monitor, nodes: FaultyNodes) {
     let _ = faults.await;
     check_clients(&monitor, &live).await;
     episode::run(&monitor, &nodes, &live).await;
+    episode::feature::run(&monitor, &nodes, &live).await;
     check_end(&monitor, live).await;
+}
+
+fn endpoints(plan: &Plan, host: &Host) -> Vec<Endpoint> {
+    match &plan.deployment {
+        Some(deployment) => Vec::from_iter(host.endpoint(&deployment.url())),
+        None => Vec::from_iter(host),
+    }
+}
+
+/// The settings that all clients of a plan share.
+pub(crate) fn builder(plan: &Plan, host: &Host) -> Builder {
+    let builder = Builder::default()
+        .nodes(endpoints(plan, host))
+        .replicas(plan.deployment.as_ref().map_or(0, |it| it.awaited))
+        .ttl(Duration::from_millis(plan.ttl_ms))
+        .restart_guard(plan.deployment.is_none())
+        .ordered_commands(!plan.recount)
+        .wake_up(plan.wake_up);
+    match plan.repair {
+        Some(repair) => builder.repair(repair),
+        None => builder,
+    }
 }
 
 /// Connects a client, and tries again for a minute.
 pub(crate) async fn connect(monitor: &Monitor, number: usize) -> Option<Client> {
     let (plan, host) = (monitor.plan(), monitor.host(number));
-    let endpoints = match &plan.deployment {
-        Some(deployment) => Vec::from_iter(host.endpoint(&deployment.url())),
-        None => Vec::from_iter(host),
-    };
+    let names = Vec::from_iter(endpoints(plan, host).iter().map(|node| node.name().to_owned()));
     for attempt in 0..15 {
-        let names: Vec<String> = endpoints.iter().map(|node| node.name().to_owned()).collect();
         let recorder = Arc::new(Recorder::in_memory(&names));
-        let builder = Builder::default()
-            .nodes(endpoints.clone())
-            .replicas(plan.deployment.as_ref().map_or(0, |it| it.awaited))
+        let builder = builder(plan, host)
             .record_with(Arc::clone(&recorder))
-            .ttl(Duration::from_millis(plan.ttl_ms))
-            .restart_guard(plan.deployment.is_none())
-            .fresh_servers(plan.clients[number].fresh_servers)
-            .ordered_commands(!plan.recount)
-            .wake_up(plan.wake_up);
-        let builder = match plan.repair {
-            Some(repair) => builder.repair(repair),
-            None => builder,
-        };
+            .fresh_servers(plan.clients[number].fresh_servers);
         match builder.connect().await {
             Ok(client) => {
                 monitor.record(number, recorder);

@@ -41,6 +41,7 @@ fn search(
     loop {
         let before = search.best.clone();
         search.attempt(|plan| plan.episode = None);
+        search.attempt(|plan| plan.feature = None);
         search.remove_faults();
         search.remove_clients();
         search.remove_requests();

@@ -11,7 +11,7 @@ use crate::monitor::Violation;
 use crate::plan::{EndKind, Plan};
 use crate::run::Outcome;
 use crate::timeline::{
-    ACQUIRED, DENIED, ENDS_OF_LEASE, Entry, PREDICTION, RENEWED, VIOLATION, WANTS,
+    ACQUIRED, DENIED, ENDS_OF_LEASE, EPISODE, Entry, FEATURE, PREDICTION, RENEWED, VIOLATION, WANTS,
 };
 
 impl Fault {
@@ -61,13 +61,16 @@ impl Plan {
             None if self.nodes == 1 => "1 node".to_owned(),
             None => format!("{} independent nodes", self.nodes),
             Some(deployment) => {
-                let replicas = counted(deployment.replicas, "replica");
+                let replicas = match deployment.replicas {
+                    0 => "no replica".to_owned(),
+                    count => counted(count, "replica"),
+                };
                 let servers = match deployment.topology {
                     Topology::Sentinels(count) => {
                         format!("a primary with {replicas} and {}", counted(count, "Sentinel"))
                     }
                     Topology::Shards(count) => {
-                        format!("a cluster of {} with {replicas} each", counted(count, "shard"))
+                        format!("a cluster of {}, each with {replicas}", counted(count, "shard"))
                     }
                 };
                 match deployment.awaited {
@@ -116,8 +119,8 @@ impl EndKind {
 }
 
 impl Outcome {
-    /// What has led to `violation` since the leases that it concerns began, with repetitions folded. It is empty
-    /// if the violation is about no key, or if the run has no timeline.
+    /// What has led to `violation`, with repetitions folded. That begins with its episode or feature, or else with the
+    /// leases that it concerns. It is empty if there is neither, or if the run has no timeline.
     pub fn story_of(&self, violation: &Violation) -> Vec<Entry> {
         let keys = keys_in(&violation.text);
         let concerns = |entry: &Entry| keys_in(&entry.what).iter().any(|key| keys.contains(key));
@@ -142,7 +145,9 @@ impl Outcome {
         let last_request =
             (0..entries.len()).rfind(|at| begins_with(at, ACQUIRED) || begins_with(at, WANTS));
         let first_mention = entries.iter().position(|entry| concerns(entry));
-        let start = open_lease.or(last_request).or(first_mention);
+        let last_part =
+            entries.iter().rposition(|it| [EPISODE, FEATURE].contains(&it.who.as_str()));
+        let start = last_part.or(open_lease).or(last_request).or(first_mention);
         start.map_or(Vec::new(), |start| folded(&entries[start..]))
     }
 }

@@ -10,6 +10,8 @@ use crate::monitor::Monitor;
 // Who an entry is about, if that is neither a client nor a node.
 pub(crate) const VIOLATION: &str = "***";
 pub(crate) const PREDICTION: &str = "predicted";
+pub(crate) const EPISODE: &str = "episode";
+pub(crate) const FEATURE: &str = "feature";
 
 // The first words of the entries that make up a lease.
 pub(crate) const WANTS: &str = "wants";

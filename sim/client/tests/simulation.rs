@@ -5,9 +5,13 @@
 mod deployments;
 #[path = "simulation/episodes.rs"]
 mod episodes;
+#[path = "simulation/mutants.rs"]
+mod mutants;
+
+use std::collections::BTreeSet;
 
 use leasehold_client_sim::{
-    Fault, FaultKind, Options, Plan, ViolationKind, campaign, replay, shrink, simulate,
+    Fault, FaultKind, Feature, Options, Plan, ViolationKind, campaign, replay, shrink, simulate,
 };
 
 /// A plan without faults, and with one fault of a single node.
@@ -36,7 +40,24 @@ fn runs_are_the_same_everywhere() {
     let one = campaign(0..200, Options::default(), 1, &|_| true);
     let three = campaign(0..200, Options::default(), 3, &|_| true);
     assert_eq!(one, three);
-    assert_eq!(format!("{:016x}", one.digest), "ed2c7610161685cd");
+    assert_eq!(format!("{:016x}", one.digest), "156b1b6e87a7fdeb");
+}
+
+/// The digest is that of the same seeds before they had features.
+#[test]
+#[ignore = "slow"]
+fn a_plan_without_a_feature_runs_as_it_did() {
+    let digest = |seed| simulate(&Plan { feature: None, ..Plan::from_seed(seed) }).digest;
+    assert_eq!(
+        format!("{:016x}", (0..200).map(digest).fold(0, u64::wrapping_add)),
+        "ed2c7610161685cd"
+    );
+}
+
+#[test]
+fn a_thousand_seeds_try_every_feature() {
+    let tried = BTreeSet::from_iter((0..1_000).filter_map(|seed| Plan::from_seed(seed).feature));
+    assert_eq!(Vec::from_iter(tried), Feature::ALL);
 }
 
 #[test]

@@ -28,6 +28,7 @@ impl Plan {
             repair: draw_repair(seed, rng),
             mutant: None,
             episode: None,
+            feature: None,
             deployment: Some(deployment.clone()),
             clients: (0..rng.between(2, 4))
                 .map(|_| ClientPlan::draw(keys, DURATION_MS, rng))

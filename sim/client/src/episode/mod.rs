@@ -6,6 +6,7 @@
 //! The seed of the plan chooses clients, servers, faults and times.
 
 mod adoption;
+pub(crate) mod feature;
 mod majority;
 mod new_primary;
 
@@ -20,6 +21,7 @@ use crate::deployment::Deployment;
 use crate::fault::{Fault, FaultKind, FaultyNodes, RECONNECT_MS};
 use crate::monitor::{Monitor, ViolationKind};
 use crate::plan::Plan;
+use crate::timeline::EPISODE;
 
 enum_table! {
     /// What is tried at the end of a run.
@@ -61,18 +63,7 @@ impl Episode {
     /// What `plan` lacks for this episode, if anything.
     pub(crate) fn unmet_premise(self, plan: &Plan) -> Option<&'static str> {
         let has = |wanted: fn(&Deployment) -> bool| plan.deployment.as_ref().is_some_and(wanted);
-        let has_fault = |kind| plan.faults.iter().any(|fault| fault.kind == kind);
-        match self {
-            // After these, the restart guard may ignore a node whenever a client reconnects.
-            _ if has_fault(FaultKind::Restricted) || has_fault(FaultKind::Jump) => {
-                Some("a plan without the faults `restricted` and `jump`")
-            }
-            _ if has(|servers| {
-                servers.clocks_ahead_ms.iter().any(|&ms| ms > CLOCKS_APART_MAX_MS)
-            }) =>
-            {
-                Some("`clocks_ahead_ms` of at most 10000")
-            }
+        let of_episode = match self {
             Episode::Race | Episode::BareMajority | Episode::CutOffAdopter if plan.nodes < 3 => {
                 Some("at least 3 `nodes`")
             }
@@ -80,9 +71,6 @@ impl Episode {
                 if plan.clients.iter().filter(|client| client.end.is_none()).count() < 2 =>
             {
                 Some("two clients without an `end`")
-            }
-            _ if plan.clients.iter().all(|client| client.end.is_some()) => {
-                Some("a client without an `end`")
             }
             Episode::BareMajority if plan.repair == Some(false) => Some("`repair`"),
             Episode::AdoptionInSlotMove if !has(|servers| servers.shards() > 1) => {
@@ -101,7 +89,8 @@ impl Episode {
             | Episode::AdoptionInSlotMove
             | Episode::LossyFailover
             | Episode::LossyRestart => None,
-        }
+        };
+        unmet_premise_of_all(plan).or(of_episode)
     }
 
     /// Chooses one of the episodes that are possible in `plan`.
@@ -109,6 +98,22 @@ impl Episode {
         let is_possible = |episode: &Episode| episode.unmet_premise(plan).is_none();
         let possible = Vec::from_iter(Episode::ALL.into_iter().filter(is_possible));
         (!possible.is_empty()).then(|| Rng::new(plan.seed, CHOICE_STREAM).pick(&possible))
+    }
+}
+
+/// What `plan` lacks for any episode or feature, if anything.
+fn unmet_premise_of_all(plan: &Plan) -> Option<&'static str> {
+    let has_fault = |kind| plan.faults.iter().any(|fault| fault.kind == kind);
+    let mut clocks_ahead_ms = plan.deployment.iter().flat_map(|servers| &servers.clocks_ahead_ms);
+    // After these, the restart guard may ignore a node whenever a client reconnects.
+    if has_fault(FaultKind::Restricted) || has_fault(FaultKind::Jump) {
+        Some("a plan without the faults `restricted` and `jump`")
+    } else if clocks_ahead_ms.any(|&ms| ms > CLOCKS_APART_MAX_MS) {
+        Some("`clocks_ahead_ms` of at most 10000")
+    } else if plan.clients.iter().all(|client| client.end.is_some()) {
+        Some("a client without an `end`")
+    } else {
+        None
     }
 }
 
@@ -120,8 +125,7 @@ pub(crate) async fn run(monitor: &Monitor, nodes: &FaultyNodes, clients: &[(usiz
     let Some(episode) = plan.episode.filter(is_possible).filter(|_| !clients.is_empty()) else {
         return;
     };
-    monitor
-        .tell(|| ("episode".to_owned(), format!("{}: {}", episode.name(), episode.description())));
+    monitor.tell(|| (EPISODE.to_owned(), format!("{}: {}", episode.name(), episode.description())));
     let mut stage = Stage { monitor, nodes, clients, rng: Rng::new(plan.seed, COURSE_STREAM) };
     let course = async {
         match episode {
@@ -132,12 +136,17 @@ pub(crate) async fn run(monitor: &Monitor, nodes: &FaultyNodes, clients: &[(usiz
             Episode::LossyFailover | Episode::LossyRestart => stage.lose_lease(episode).await,
         }
     };
-    match timeout(TIME_LIMIT, course).await {
-        Ok(Ok(())) => {}
-        Ok(Err(Failure(kind, text))) => monitor.violation(kind, text),
-        Err(_) => monitor.violation(ViolationKind::Stuck, "the episode never ended".to_owned()),
-    }
+    report(monitor, timeout(TIME_LIMIT, course).await.ok());
     sleep(RECONNECT).await;
+}
+
+/// Reports the result of an episode, which is `None` if it has not ended in time.
+fn report(monitor: &Monitor, result: Option<Result<(), Failure>>) {
+    match result {
+        Some(Ok(())) => {}
+        Some(Err(Failure(kind, text))) => monitor.violation(kind, text),
+        None => monitor.violation(ViolationKind::Stuck, "the episode never ended".to_owned()),
+    }
 }
 
 /// The violation that ends an episode.

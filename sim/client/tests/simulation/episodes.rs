@@ -1,6 +1,6 @@
 //! Episodes: their premises are met, and plans that lack a premise are refused.
 
-use leasehold_client_sim::{Episode, Plan, Situation, Stats, simulate};
+use leasehold_client_sim::{Episode, Options, Plan, Situation, Stats, simulate};
 use leasehold_sim::Statistics;
 
 const NODES: &str = r#""nodes":3"#;
@@ -62,8 +62,9 @@ fn seeds_have_every_episode() {
 
 #[test]
 fn only_results_with_episodes_must_cover_them_all() {
-    let lacks_race =
-        |stats: &Stats| stats.not_covered(&(), 1_000).contains(&Situation::Race.name());
+    let lacks_race = |stats: &Stats| {
+        stats.not_covered(&Options::default(), 1_000).contains(&Situation::Race.name())
+    };
     let mut stats = Stats::default();
     assert!(!lacks_race(&stats));
     stats.situations.count(Situation::LossyRestart, 0);
