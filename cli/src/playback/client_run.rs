@@ -12,10 +12,10 @@ use serde::Serialize;
 use crate::layout::{bar, fitted};
 use crate::report::{Level, Report, coloured};
 
-/// The rows for the faults of a run that passes, for those of one that fails, and for the lease that it fails with.
-const ROWS_OF_FAULTS: usize = 8;
-const ROWS_OF_NEEDED_FAULTS: usize = 4;
-const ROWS_OF_LEASE: usize = 13;
+/// The rows for the faults of a run, alone or beside a violation, and for the lease that a violation concerns.
+const ROWS_OF_FAULTS: usize = 15;
+const ROWS_OF_FEW_FAULTS: usize = 5;
+const ROWS_OF_LEASE: usize = 12;
 
 /// The columns of an indented block on a screen of 80.
 const COLUMNS: usize = 76;
@@ -53,13 +53,15 @@ pub(crate) fn add_summary<T: Serialize>(
         (Some(main), Some(reduced)) => add_reduced_failure(report, reduced, main.kind),
         (Some(main), None) => add_failure(report, plan, outcome, main),
         (None, _) => {
-            add_faults(report, plan, ROWS_OF_FAULTS);
+            let rows =
+                if outcome.predicted.is_empty() { ROWS_OF_FAULTS } else { ROWS_OF_FEW_FAULTS };
+            add_faults(report, plan, rows);
             report.text(activity(outcome));
             add_predictions(report, outcome, 1);
         }
     }
     let events = counted(outcome.timeline.len(), "event");
-    report.text(format!("`replay --verbose` shows all {events}, and --json the plan too."));
+    report.text(format!("`replay --verbose` shows the plan and all {events}."));
     add_verdict(report, outcome);
 }
 
@@ -72,6 +74,8 @@ pub(crate) fn add_whole<T: Serialize>(
 ) {
     add_title(report, name, plan, outcome);
     add_faults(report, plan, usize::MAX);
+    report.heading(1, "Plan");
+    report.verbatim(plan.to_string());
     report.heading(1, "Timeline, in seconds");
     report.code(rows(&outcome.timeline, usize::MAX));
     add_predictions(report, outcome, usize::MAX);
@@ -110,7 +114,7 @@ fn add_failure<T: Serialize>(
     outcome: &Outcome,
     violation: &Violation,
 ) {
-    add_faults(report, plan, ROWS_OF_NEEDED_FAULTS);
+    add_faults(report, plan, ROWS_OF_FEW_FAULTS);
     let failure = violation.kind.failure();
     report.finding(Level::Error, failure.labelled(), "");
     let mut story = outcome.story_of(violation);

@@ -68,11 +68,12 @@ fn failing_seeds_of_other_lifecycles_are_saved_only_with_the_option_save() {
     let folder = tempfile::tempdir().unwrap();
     let (code, text) = run(folder.path(), &DETACHED);
     assert_eq!(code, 1, "{text}");
-    assert!(text.contains("Root causes of \"lock already taken\""), "{text}");
+    assert!(text.contains("logs \"lock already taken\""), "{text}");
     assert_eq!(files(folder.path()), Vec::<PathBuf>::new());
 
-    let (code, text) = run(folder.path(), &[&DETACHED[..], &["--save", "kept"]].concat());
+    let (code, text) = run(folder.path(), &[&DETACHED[..], &["--save", "kept", "-v"]].concat());
     assert_eq!(code, 1, "{text}");
+    assert!(text.contains("Root causes of \"lock already taken\""), "{text}");
     let saved = files(&folder.path().join("kept/detached-touch-fifo"));
     assert!(saved.len() >= 4, "{saved:?}");
     assert_eq!(files(folder.path()), saved);
@@ -205,7 +206,7 @@ fn an_interrupted_campaign_prints_its_results_so_far() {
         if arguments.contains(&"--json") {
             assert!(serde_json::from_str::<Results>(&text).unwrap().runs() > 0, "{text}");
         } else {
-            assert!(text.contains("\nTRUNCATED: ") && text.contains("loss"), "{text}");
+            assert!(text.contains("\nTRUNCATED: ") && text.contains("Digest"), "{text}");
         }
     }
 }

@@ -38,7 +38,9 @@ fn a_plan_is_shrunk_to_its_cause_and_replayed() {
         stdout
     };
     let timeline = run(&["replay", "plan.json"], 1);
-    for expected in ["node 0    jump begins", "client 0  acquired key-0", "*** two holders:"] {
+    for expected in
+        ["node 0 has a clock that jumps 9s", "client 0 acquired key-0", "FAILURE client 1 acquired"]
+    {
         let words: Vec<&str> = timeline.split_whitespace().collect();
         let expected: Vec<&str> = expected.split_whitespace().collect();
         assert!(words.windows(expected.len()).any(|it| it == expected), "{timeline}");
@@ -50,6 +52,35 @@ fn a_plan_is_shrunk_to_its_cause_and_replayed() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn the_printed_commands_lead_from_a_failing_seed_to_its_lease() {
+    let folder = tempfile::tempdir().unwrap();
+    let run = |line: &str| leasehold(folder.path(), &Vec::from_iter(line.split(' ')));
+    let campaign = "sim --client --mutant foreign-is-granted --seeds 0..2";
+    let Ended { code, stdout, .. } = run(campaign);
+    let commands = stdout.lines().filter_map(|line| line.strip_prefix("    leasehold "));
+    let commands = Vec::from_iter(commands);
+    assert_eq!((code, commands.len()), (1, 2), "{stdout}");
+    let story = |output: &str| {
+        let lines = output.lines().skip_while(|line| !line.contains("[two_holders]"));
+        Vec::from_iter(lines.take_while(|line| !line.contains('→')).map(str::to_owned))
+    };
+    assert!(story(&stdout).iter().any(|line| line.contains("acquired")), "{stdout}");
+    for command in commands {
+        let replayed = run(command);
+        assert_eq!((replayed.code, story(&replayed.stdout)), (1, story(&stdout)), "{command}");
+    }
+
+    // A merge knows the mutant too, or it could not run the seed again.
+    for part in 1..=2 {
+        let shard = run(&format!("{campaign} --shard {part}/2 --json")).stdout;
+        fs::write(folder.path().join(format!("{part}.json")), shard).unwrap();
+    }
+    let merged = run("merge 1.json 2.json");
+    assert_eq!((merged.code, story(&merged.stdout)), (1, story(&stdout)), "{merged:?}");
+}
+
+#[test]
 fn invalid_plans_and_seeds_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("plan.json"), PLAN.replace("\"node\":0", "\"node\":3")).unwrap();
@@ -58,6 +89,8 @@ fn invalid_plans_and_seeds_are_refused() {
         (&["replay", "missing.json"], 4, "missing.json"),
         (&["replay", "--client", "x"], 2, "needs a seed or a plan"),
         (&["replay", "--client", "1", "--profile", "calm"], 2, "--profile"),
+        (&["sim", "--client", "--mutant", "extend-adds-ttl"], 2, "a defect of a script"),
+        (&["sim", "--client", "--mutant", "quorum-half", "--seeds", "0..1"], 2, "never reach it"),
         (&["shrink", "--client", "0"], 2, "no violation to shrink"),
     ] {
         let Ended { code: ended, stderr, .. } = leasehold(folder.path(), arguments);

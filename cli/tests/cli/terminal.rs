@@ -28,6 +28,11 @@ fn in_terminal(files: &Files, columns: u16, line: &str) -> String {
     String::from_utf8(bytes).unwrap().replace("\r\n", "\n")
 }
 
+/// The rows that a text takes in 80 columns.
+fn rows(shown: &str) -> usize {
+    shown.lines().map(|row| row.chars().count().div_ceil(80).max(1)).sum()
+}
+
 #[test]
 #[ignore = "slow"]
 fn output_fits_a_terminal_and_loses_no_word() {
@@ -60,9 +65,40 @@ fn the_failing_lock_of_the_readme_takes_at_most_36_rows() {
     assert_eq!(files.run("init --library go-redsync mine.toml").code, 0);
     for line in ["check mine.toml", "sim mine.toml"] {
         let shown = in_terminal(&files, 80, line);
-        let rows: usize = shown.lines().map(|row| row.chars().count().div_ceil(80).max(1)).sum();
+        let rows = rows(&shown);
         assert!(rows <= 36 && shown.matches('→').count() == 3, "{rows} rows:\n{shown}");
     }
+}
+
+/// Asserts that the output has 24 rows at most if it ends with a pass, and else 36.
+#[track_caller]
+fn assert_fits_a_screen(line: &str, passes: bool) {
+    let shown = in_terminal(&Files::new(), 80, line);
+    let verdict = shown.lines().rfind(|row| row.starts_with("ok: ") || row.starts_with("error: "));
+    assert_eq!(verdict.map(|row| row.starts_with("ok: ")), Some(passes), "{line}:\n{shown}");
+    assert!(rows(&shown) <= if passes { 24 } else { 36 }, "{line}:\n{shown}");
+    assert!(!shown.contains("c0/1") && !shown.contains("{\""), "{line}:\n{shown}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_jobs_for_our_own_library_fit_a_screen() {
+    assert_fits_a_screen("check --scope hazards", true);
+    assert_fits_a_screen("check --scope hazards --mutant renew-while-stopping", false);
+    for lifecycle in ["detached", "sleep", "double_check"] {
+        assert_fits_a_screen(&format!("sim --lifecycle {lifecycle} --seeds 0..200"), false);
+    }
+}
+
+#[cfg(all(feature = "servers", target_os = "linux"))]
+#[test]
+#[ignore = "slow"]
+fn the_complete_client_and_real_servers_fit_a_screen() {
+    assert_fits_a_screen("validate --server redis", true);
+    for seed in leasehold_test_size::seeds(20, 2_000) {
+        assert_fits_a_screen(&format!("replay --client {seed}"), true);
+    }
+    assert_fits_a_screen("sim --client --mutant foreign-is-granted --seeds 0..3", false);
 }
 
 #[test]

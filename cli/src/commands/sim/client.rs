@@ -148,12 +148,12 @@ fn test_case(results: &Results, failing: &Failing) -> TestCase {
     let failure = failing.kind.failure();
     let times = results.stats.violations.of(failing.kind);
     let seeds = counted(results.runs(), "seed");
+    let command = replay_command(results, failing.seed);
     TestCase {
         suite: "leasehold sim".to_owned(),
         name: failure.id().to_owned(),
         result: TestResult::Failed,
-        message: format!("{} In {times} of {seeds}.", failure.labelled()),
-        details: vec![replay_command(results, failing.seed)],
+        message: format!("{} In {times} of {seeds}. To see it: {command}", failure.labelled()),
         ..TestCase::default()
     }
 }
