@@ -476,6 +476,19 @@ async fn a_move_may_be_finished_or_cancelled_during_an_attempt() {
     }
 }
 
+/// While the confirmation is on its way, an outdated `MOVED` for another key names the importer as the owner.
+#[tokio::test(start_paused = true)]
+async fn an_owner_that_serves_the_key_again_outweighs_news_of_a_move() {
+    let (nodes, client) = with_distant_importer().await;
+    refuse(&nodes, 2, "{foo}other", "MOVED 12182 node-1:6379");
+    nodes.server(2, |server, _| server.answer(&["EVAL"], Some(":0\r\n")));
+    let attempt = attempt_during(&client, async || {
+        nodes.set_delay(|message| if message.node == 1 { ms(50) } else { ms(100) });
+        let _ = client.try_acquire("{foo}other").await;
+    });
+    assert!(matches!(attempt.await, Err(AcquireError::Unavailable { .. })));
+}
+
 /// The connection to the owner fails before or after the client has asked for the confirmation.
 #[tokio::test(start_paused = true)]
 async fn an_importing_shard_cannot_grant_a_lock_without_the_owner() {
@@ -596,6 +609,16 @@ async fn a_client_connects_although_the_first_server_has_an_outdated_topology() 
     nodes.stop(3);
     let client = builder(&nodes).connect().await.unwrap();
     assert!(client.try_acquire("hello").await.unwrap().is_held());
+}
+
+/// The first server in the URL takes one that is down for the only shard, and would say so again.
+#[tokio::test(start_paused = true)]
+async fn each_attempt_to_connect_asks_another_server_first() {
+    let nodes = cluster();
+    announce_at(&nodes, 0, "node-", &[(0, 16_383, 3)]);
+    nodes.stop(3);
+    let client = builder(&nodes).connect().await.unwrap();
+    assert!(client.acquire_within("foo", ms(3_000)).await.unwrap().is_held());
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,6 +2,7 @@
 //! anybody listens.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
+use std::sync::Once;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use leasehold::Client;
@@ -10,8 +11,9 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
 static WARNINGS: AtomicUsize = AtomicUsize::new(0);
+static REFUSED_KILLS: AtomicUsize = AtomicUsize::new(0);
 
-/// Counts the warnings about equal tokens.
+/// Counts the warnings about equal tokens, and those about a refused `CLIENT KILL`.
 struct Counter;
 
 impl Subscriber for Counter {
@@ -22,6 +24,8 @@ impl Subscriber for Counter {
     fn event(&self, event: &Event<'_>) {
         if format!("{event:?}").contains("the same fencing token") {
             WARNINGS.fetch_add(1, Ordering::Relaxed);
+        } else if format!("{event:?}").contains("CLIENT KILL refused") {
+            REFUSED_KILLS.fetch_add(1, Ordering::Relaxed);
         }
     }
 
@@ -35,10 +39,27 @@ impl Subscriber for Counter {
     fn exit(&self, _: &Id) {}
 }
 
+fn count_warnings() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| tracing::subscriber::set_global_default(Counter).unwrap());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kill_that_succeeds_is_not_warned_about() {
+    count_warnings();
+    let nodes = Nodes::start(1);
+    let client = Client::connect(&nodes).await.unwrap();
+    let in_handshake = nodes.calls("client|kill");
+    nodes.silence_connections(0);
+    client.acquire("k").await.unwrap().release().await.unwrap();
+    assert_eq!(nodes.calls("client|kill"), 2 * in_handshake + 1);
+    assert_eq!(REFUSED_KILLS.load(Ordering::Relaxed), 0);
+}
+
 #[tokio::test(start_paused = true)]
 async fn fencing_through_sentinels_without_replicas_is_warned_about_once() {
     const SENTINEL: &str = "redis+sentinel://node-0/mymaster";
-    tracing::subscriber::set_global_default(Counter).unwrap();
+    count_warnings();
     for case @ (url, replicas, is_fenced, warnings) in [
         (SENTINEL, 0, true, 1),
         (SENTINEL, 1, true, 0),
