@@ -49,6 +49,12 @@ jobs:
         env:
           TEST_SIZE: ${{ inputs.share }}
 
+      - uses: actions/upload-artifact@v6
+        if: ${{ failure() }}
+        with:
+          name: library
+          path: leasehold-results
+
   # The whole program has dependencies in C, so only a Mac can show that it compiles for one.
   macos:
     runs-on: macos-latest
