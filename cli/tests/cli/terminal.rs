@@ -83,8 +83,8 @@ fn assert_fits_a_screen(line: &str, passes: bool) {
 #[test]
 #[ignore = "slow"]
 fn the_jobs_for_our_own_library_fit_a_screen() {
-    assert_fits_a_screen("check --scope hazards", true);
-    assert_fits_a_screen("check --scope hazards --mutant renew-while-stopping", false);
+    assert_fits_a_screen("check --scope pause", true);
+    assert_fits_a_screen("check --scope pause --mutant extend-after-expiry", false);
     for lifecycle in ["detached", "sleep", "double_check"] {
         assert_fits_a_screen(&format!("sim --lifecycle {lifecycle} --seeds 0..200"), false);
     }
