@@ -102,7 +102,7 @@ fn a_diagram_shows_the_root_cause_and_marks_the_steps_that_prove_it() {
 #[ignore = "slow"]
 fn a_campaign_lists_the_first_seed_of_each_cause() {
     let detached = ["--lifecycle", "detached"];
-    let sim = [&["sim", "--seeds", "0..300"], &detached[..]].concat();
+    let sim = [&["sim", "--seeds", "0..300", "--verbose"], &detached[..]].concat();
     let (code, text) = leasehold(&sim);
     assert_eq!(code, 1);
     assert_fits_100_columns(&text);
