@@ -40,7 +40,7 @@ fn runs_are_the_same_everywhere() {
     let one = campaign(0..200, Options::default(), 1, &|_| true);
     let three = campaign(0..200, Options::default(), 3, &|_| true);
     assert_eq!(one, three);
-    assert_eq!(format!("{:016x}", one.digest), "156b1b6e87a7fdeb");
+    assert_eq!(format!("{:016x}", one.digest), "9903ca818b0e2654");
 }
 
 /// The digest is that of the same seeds before they had features.
@@ -52,6 +52,14 @@ fn a_plan_without_a_feature_runs_as_it_did() {
         format!("{:016x}", (0..200).map(digest).fold(0, u64::wrapping_add)),
         "ed2c7610161685cd"
     );
+}
+
+/// Drift looks like a jump, a server has forgotten its scripts, and a subscriber has stayed at a former primary.
+#[test]
+fn no_feature_accuses_a_client_of_what_earlier_faults_have_left() {
+    for seed in [624_004_599, 624_014_872, 624_029_982] {
+        assert_eq!(simulate(&Plan::from_seed(seed)).violations, [], "{seed}");
+    }
 }
 
 #[test]

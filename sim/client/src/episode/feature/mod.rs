@@ -159,10 +159,16 @@ impl Stage<'_> {
     async fn recover(&self) -> Checked {
         let is_guarded = self.plan().deployment.is_none();
         if is_guarded {
+            // Over an old connection, drift adds up to what a client must take for a jump of the server's clock. And
+            // a subscriber may still be at a former primary, which unlike a real replica gets no notifications.
+            self.data_servers().for_each(|node| self.monitor.nodes().reset_connections(node));
             sleep(millis(RESTART_GUARD_MS)).await;
         }
         for (number, client) in self.clients {
-            self.release(self.acquire(*number, client.lock(&self.name())).await?).await?;
+            let guard = self.acquire(*number, client.lock(&self.name())).await?;
+            // If a server has forgotten its scripts, the next renewal takes two round trips.
+            let _ = guard.extend().await;
+            self.release(guard).await?;
         }
         sleep(millis(if is_guarded { RESTART_GUARD_MS } else { 5_500 })).await;
         Ok(())
