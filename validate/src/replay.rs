@@ -626,17 +626,7 @@ fn confirmed_replicas(connection: &mut Connection, count: u8) -> Result<u64, Rig
 /// Whether `scope` has a mutant of a Lua script. Real servers run the library's correct scripts, so
 /// they must behave differently from such a trace.
 pub fn breaks_a_script(scope: &Scope) -> bool {
-    matches!(
-        scope.mutant,
-        Some(
-            Mutant::ReleaseAnyValue
-                | Mutant::ExtendAnyValue
-                | Mutant::ExtendRecreates
-                | Mutant::ExtendAddsTtl
-                | Mutant::AdoptAnyValue
-                | Mutant::AdoptRecreates
-        )
-    )
+    scope.mutant.is_some_and(Mutant::is_of_script)
 }
 
 #[cfg(test)]
