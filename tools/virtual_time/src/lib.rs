@@ -1,7 +1,7 @@
 //! Runs a process and all its descendants on one virtual clock, without a change to their programs.
 //!
-//! The clock jumps to the next timer when every thread sleeps, and otherwise advances with the CPU time of the busiest
-//! process. So waiting costs nothing, and time in which the machine does other work does not count. Threads still run
+//! The clock jumps to the next timer when every thread sleeps, and otherwise advances as if each thread had a core of
+//! its own. So waiting costs nothing, and time in which the machine does other work does not count. Threads still run
 //! in any order.
 //!
 //! [`enter`] leaves a *tracer* behind, which follows the system calls that concern time. What it cannot follow is a
@@ -17,7 +17,7 @@ use linux as system;
 use serde::{Deserialize, Serialize};
 #[cfg(unix)]
 pub use system::watch_terminal;
-pub use system::{enter, is_on, refusal};
+pub use system::{enter, hindrances, is_on, refusal, skipped, with_virtual_counter};
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 use unsupported as system;
 
@@ -52,30 +52,57 @@ pub enum Reason {
     Peer(String),
 }
 
+/// What has kept the clock from jumping, for a second or more in all.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Hindrance {
+    /// A guard of [`RealSpeed::for_server`].
+    Server,
+    /// A guard of [`RealSpeed::with_peers`].
+    Command,
+    /// A thread has waited for the lock of a file.
+    FileLock,
+    /// A thread has waited for a socket that leads to this address outside.
+    Peer(String),
+}
+
+/// Why a [`RealSpeed`] exists.
+#[derive(Clone, Copy, Debug)]
+enum Guard {
+    Own,
+    Server,
+    Command,
+}
+
 /// While one of these exists, the clock does not jump: a sleep takes its real time.
 #[derive(Debug)]
 #[must_use]
-pub struct RealSpeed {
-    allows_peers: bool,
-}
+pub struct RealSpeed(Guard);
 
 impl RealSpeed {
+    fn new(guard: Guard) -> RealSpeed {
+        system::count_guard(guard, 1);
+        RealSpeed(guard)
+    }
+
     /// For the time in which the caller of [`enter`] waits for a process outside. Only that caller may connect to one.
     pub fn begin() -> RealSpeed {
-        system::count_guard(1, false);
-        RealSpeed { allows_peers: false }
+        RealSpeed::new(Guard::Own)
+    }
+
+    /// Like [`begin`](Self::begin), if that process is a server of the user's.
+    pub fn for_server() -> RealSpeed {
+        RealSpeed::new(Guard::Server)
     }
 
     /// Keeps the clock at real speed, and lets all traced processes connect to the outside. Such a connection keeps that
-    /// speed until it is closed.
+    /// speed whenever a thread waits for it.
     pub fn with_peers() -> RealSpeed {
-        system::count_guard(1, true);
-        RealSpeed { allows_peers: true }
+        RealSpeed::new(Guard::Command)
     }
 }
 
 impl Drop for RealSpeed {
     fn drop(&mut self) {
-        system::count_guard(-1, self.allows_peers);
+        system::count_guard(self.0, -1);
     }
 }

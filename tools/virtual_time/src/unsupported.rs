@@ -1,6 +1,8 @@
 //! The systems that have only real time.
 
-use crate::{Refusal, Unavailable};
+use std::time::Duration;
+
+use crate::{Guard, Hindrance, Refusal, Unavailable};
 
 /// Always fails on this system.
 pub fn enter() -> Result<(), Unavailable> {
@@ -23,4 +25,19 @@ pub fn watch_terminal(_master: std::os::fd::BorrowedFd<'_>) -> std::io::Result<(
     Ok(())
 }
 
-pub(crate) fn count_guard(_change: i64, _allows_peers: bool) {}
+/// Always empty on this system.
+pub fn hindrances() -> Vec<Hindrance> {
+    Vec::new()
+}
+
+/// Always zero on this system.
+pub fn skipped() -> Duration {
+    Duration::ZERO
+}
+
+/// Only calls `start` on this system.
+pub fn with_virtual_counter<T>(start: impl FnOnce() -> T) -> T {
+    start()
+}
+
+pub(crate) fn count_guard(_guard: Guard, _change: i64) {}

@@ -1,4 +1,4 @@
-//! The socket between the tracer and the process that has entered virtual time. Terminals go one way, a refusal the other.
+//! The socket between the tracer and the process that has entered virtual time. Terminals go one way, notices the other.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -10,8 +10,16 @@ use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
     SendAncillaryMessage, SendFlags, recv, recvmsg, send, sendmsg,
 };
+use serde::{Deserialize, Serialize};
 
-use crate::Refusal;
+use crate::{Hindrance, Refusal};
+
+/// What the tracer tells.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) enum Notice {
+    Refused(Refusal),
+    Hindered(Hindrance),
+}
 
 const SPACE: usize = rustix::cmsg_space!(ScmRights(1));
 
@@ -24,9 +32,9 @@ pub(super) fn send_terminal(socket: &UnixDatagram, master: BorrowedFd<'_>) -> io
     Ok(())
 }
 
-pub(super) fn peek_refusal(socket: &UnixDatagram) -> Option<Refusal> {
+pub(super) fn receive_notice(socket: &UnixDatagram) -> Option<Notice> {
     let mut bytes = [0; 1 << 15];
-    let (length, _) = recv(socket, &mut bytes, RecvFlags::PEEK | RecvFlags::DONTWAIT).ok()?;
+    let (length, _) = recv(socket, &mut bytes, RecvFlags::DONTWAIT).ok()?;
     serde_json::from_slice(&bytes[..length]).ok()
 }
 
@@ -46,9 +54,9 @@ impl Channel {
         self.socket.send(&[0]).map(drop)
     }
 
-    pub(super) fn report(&self, refusal: &Refusal) {
-        // The socket can only be full of earlier refusals.
-        let _ = serde_json::to_vec(refusal).map(|it| send(&self.socket, &it, SendFlags::DONTWAIT));
+    pub(super) fn report(&self, notice: &Notice) {
+        // Each kind of hindrance is told once, so the socket can only be full of earlier refusals.
+        let _ = serde_json::to_vec(notice).map(|it| send(&self.socket, &it, SendFlags::DONTWAIT));
     }
 
     /// Returns when all output has arrived at its terminal's master: Linux waits for that when a terminal is polled.

@@ -8,6 +8,8 @@ use libc::{CLOCK_BOOTTIME, CLOCK_MONOTONIC, CLOCK_REALTIME, clockid_t};
 use nix::errno::Errno;
 use nix::time::ClockId;
 
+use crate::Guard;
+
 /// Nanoseconds. An instant is a reading of the monotonic clock.
 pub(super) type Nanos = i64;
 pub(super) const MICROSECOND: Nanos = 1000;
@@ -27,9 +29,10 @@ pub(super) struct Clock {
     now: AtomicI64,
     /// By the ID of a clock: how far it is ahead of the monotonic one.
     offsets: [Nanos; CLOCKS],
-    /// How many [`RealSpeed`](crate::RealSpeed) exist, and how many of them allow peers.
-    pub(super) guards: AtomicI64,
-    pub(super) guards_with_peers: AtomicI64,
+    /// How many [`RealSpeed`](crate::RealSpeed) exist, for each [`Guard`].
+    pub(super) guards: [AtomicI64; 3],
+    /// The sum of all jumps.
+    pub(super) skipped: AtomicI64,
     /// The ID of this memory, for `shmat`.
     pub(super) segment: i32,
 }
@@ -63,8 +66,8 @@ impl Clock {
             clock.write(Clock {
                 now: now.into(),
                 offsets,
-                guards: 0.into(),
-                guards_with_peers: 0.into(),
+                guards: Default::default(),
+                skipped: 0.into(),
                 segment,
             });
             Ok(&*clock)
@@ -83,6 +86,10 @@ impl Clock {
                 libc::shmctl(self.segment, libc::IPC_SET, &mut state);
             }
         }
+    }
+
+    pub(super) fn has(&self, guard: Guard) -> bool {
+        self.guards[guard as usize].load(SeqCst) > 0
     }
 
     pub(super) fn now(&self) -> Nanos {

@@ -2,10 +2,13 @@
 //!
 //! The `clock` is a page that all processes share, and `vdso` lets them read it without a system call. The `filter`
 //! stops a thread at each call that concerns time, and the `tracer` passes that on to `waits`, `reads`, `timers`,
-//! `socket_timeouts` or `peers`. `pace` moves the clock.
+//! `socket_timeouts` or `peers`. `pace` moves the clock, by jumps and by `cpu_time`.
 
+mod awaited;
 mod channel;
 mod clock;
+mod counter;
+mod cpu_time;
 mod filter;
 mod pace;
 mod peers;
@@ -20,16 +23,17 @@ mod waits;
 
 use std::os::fd::BorrowedFd;
 use std::os::unix::net::UnixDatagram;
-use std::sync::OnceLock;
 use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 use std::{fs, io};
 
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, fork};
 
-use crate::{Refusal, Unavailable};
-use channel::Channel;
+use crate::{Guard, Hindrance, Refusal, Unavailable};
+use channel::{Channel, Notice};
 use clock::Clock;
 use tracer::Tracer;
 use vdso::Patch;
@@ -83,9 +87,47 @@ pub fn is_on() -> bool {
     ENTERED.get().is_some()
 }
 
+/// All that the tracer has told this process so far.
+fn notices() -> Vec<Notice> {
+    static RECEIVED: Mutex<Vec<Notice>> = Mutex::new(Vec::new());
+    let Some((_, socket)) = ENTERED.get() else { return Vec::new() };
+    let mut received = RECEIVED.lock().unwrap_or_else(PoisonError::into_inner);
+    received.extend(std::iter::from_fn(|| channel::receive_notice(socket)));
+    received.clone()
+}
+
 /// The first refusal, if there was one. Nothing that has happened since can be trusted.
 pub fn refusal() -> Option<Refusal> {
-    channel::peek_refusal(&ENTERED.get()?.1)
+    notices().into_iter().find_map(|notice| match notice {
+        Notice::Refused(refusal) => Some(refusal),
+        Notice::Hindered(_) => None,
+    })
+}
+
+/// What has kept the clock at its real speed so far, with one example of each kind.
+pub fn hindrances() -> Vec<Hindrance> {
+    let hindrances = notices().into_iter().filter_map(|notice| match notice {
+        Notice::Hindered(hindrance) => Some(hindrance),
+        Notice::Refused(_) => None,
+    });
+    hindrances.collect()
+}
+
+/// How far the clock has jumped in all. The rest of its time was work, or has passed at real speed.
+pub fn skipped() -> Duration {
+    Duration::from_nanos(ENTERED.get().map_or(0, |(clock, _)| clock.skipped.load(SeqCst)) as u64)
+}
+
+/// Lets the CPU's counter follow the clock in all threads and processes that `start` starts, and in their descendants.
+/// Each reading then costs a stop, so other programs keep the real counter.
+pub fn with_virtual_counter<T>(start: impl FnOnce() -> T) -> T {
+    if !is_on() {
+        return start();
+    }
+    counter::set_virtual(true);
+    let started = start();
+    counter::set_virtual(false);
+    started
 }
 
 /// Keeps the clock from jumping while output is on its way to the master of a pseudo-terminal. A thread of the kernel
@@ -97,9 +139,8 @@ pub fn watch_terminal(master: BorrowedFd<'_>) -> io::Result<()> {
     ENTERED.get().map_or(Ok(()), |(_, socket)| channel::send_terminal(socket, master))
 }
 
-pub(crate) fn count_guard(change: i64, allows_peers: bool) {
+pub(crate) fn count_guard(guard: Guard, change: i64) {
     if let Some((clock, _)) = ENTERED.get() {
-        clock.guards.fetch_add(change, SeqCst);
-        clock.guards_with_peers.fetch_add(change * i64::from(allows_peers), SeqCst);
+        clock.guards[guard as usize].fetch_add(change, SeqCst);
     }
 }

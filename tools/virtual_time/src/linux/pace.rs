@@ -1,6 +1,5 @@
 //! The tracer's loop, which moves the clock and wakes the threads whose time has come.
 
-use std::collections::BTreeMap;
 use std::ptr;
 use std::sync::atomic::Ordering::SeqCst;
 
@@ -8,39 +7,41 @@ use libc::{CLOCK_MONOTONIC, c_int};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::time::TimeSpec;
 use nix::sys::{prctl, ptrace};
-use nix::time::ClockId;
 use nix::unistd::Pid;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::clock::{MICROSECOND, MILLISECOND, Nanos, real};
+use super::channel::Notice;
+use super::clock::{MICROSECOND, MILLISECOND, Nanos, SECOND, real};
+use super::cpu_time::{CpuTime, LONGEST_STEP};
 use super::socket_timeouts::SocketTimeouts;
 use super::syscall::FOREVER;
 use super::thread::{Activity, State, Thread, status};
 use super::tracer::Tracer;
+use crate::{Guard, Hindrance};
 
 /// Go's runtime sleeps for 20 µs at a time, so exact jumps would be slower than real time.
 const SHORTEST_JUMP: Nanos = MILLISECOND;
-/// The most CPU time that counts at once. If the machine has kept the tracer waiting, more would make timers late.
-const LONGEST_STEP: Nanos = 10 * MILLISECOND;
 /// A thread that falls asleep without a timeout tells nobody, so the tracer looks again after a growing pause.
 const SHORTEST_PAUSE: Nanos = 50 * MICROSECOND;
 const LONGEST_PAUSE: Nanos = 2 * MILLISECOND;
+/// A [`Hindrance`] is told once its kind has taken this much real time.
+const NOTABLE: Nanos = SECOND;
 
 /// What all threads together are doing.
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum Situation {
     Busy,
     /// All sleep, and only a timer can wake one.
     Asleep,
-    /// All sleep, and something outside may wake one.
-    AwaitsOutside,
+    /// All sleep, and something outside may wake one. That is no hindrance if the tester only waits for its own parent.
+    AwaitsOutside(Option<Hindrance>),
 }
 
 struct Pace {
     tracer: Tracer,
-    /// The CPU clock of each process, and its last reading.
-    cpu: BTreeMap<Pid, (ClockId, Nanos)>,
-    /// The time of the clock when CPU time was last added. Readings move the clock too, and must not count twice.
+    cpu: CpuTime,
+    /// The real time that each kind of hindrance has taken.
+    hindered: [Nanos; 4],
+    /// The time of the clock when CPU time was last added.
     counted: Nanos,
     /// The thread that was last found busy. It probably still is.
     suspect: Option<Pid>,
@@ -58,8 +59,14 @@ pub(super) fn run(tracer: Tracer) -> c_int {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 
     let clock = tracer.clock;
-    let mut pace =
-        Pace { tracer, cpu: BTreeMap::new(), counted: clock.now(), suspect: None, surveyed: 0 };
+    let mut pace = Pace {
+        tracer,
+        cpu: CpuTime::default(),
+        hindered: [0; 4],
+        counted: clock.now(),
+        suspect: None,
+        surveyed: 0,
+    };
     let mut pause = SHORTEST_PAUSE;
     loop {
         // A flood of stops must not keep the clock from moving.
@@ -72,8 +79,10 @@ pub(super) fn run(tracer: Tracer) -> c_int {
         }
         let now = clock.now();
         let next = pace.next_timer().filter(|next| next - now < FOREVER / 2);
-        if let (Situation::Asleep, Some(next)) = (situation, next) {
-            pace.advance_to(if next > now { next.max(now + SHORTEST_JUMP) } else { now });
+        if let (Situation::Asleep, Some(next)) = (&situation, next) {
+            let jump = if next > now { SHORTEST_JUMP.max(next - now) } else { 0 };
+            clock.skipped.fetch_add(jump, SeqCst);
+            pace.advance_to(now + jump);
         }
         let has_woken = pace.wake();
         // A thread that was interrupted will stop, which ends the pause.
@@ -85,8 +94,10 @@ pub(super) fn run(tracer: Tracer) -> c_int {
         unsafe {
             libc::sigtimedwait(stops.as_ref(), ptr::null_mut(), TimeSpec::new(0, pause).as_ref())
         };
-        if situation == Situation::AwaitsOutside && !has_woken {
-            pace.advance_to(now + (real(CLOCK_MONOTONIC) - began).min(LONGEST_STEP));
+        if let (Situation::AwaitsOutside(hindrance), false) = (situation, has_woken) {
+            let time = (real(CLOCK_MONOTONIC) - began).min(LONGEST_STEP);
+            pace.advance_to(now + time);
+            hindrance.into_iter().for_each(|it| pace.charge(it, time));
         }
         pause = LONGEST_PAUSE.min(2 * pause);
     }
@@ -98,22 +109,27 @@ impl Pace {
         self.counted = self.tracer.clock.now();
     }
 
-    /// Moves the clock by the most CPU time that a process has used since the last call. Returns whether any has.
-    fn count_cpu_time(&mut self) -> bool {
-        let threads = &self.tracer.threads;
-        self.cpu.retain(|id, _| threads.contains_key(id));
-        for (id, thread) in threads {
-            if *id == thread.process && !self.cpu.contains_key(id) {
-                self.cpu.extend(ClockId::pid_cpu_clock_id(*id).map(|clock| (*id, (clock, 0))));
-            }
+    /// Adds real time to the account of a hindrance, and tells of it once that is notable.
+    fn charge(&mut self, hindrance: Hindrance, time: Nanos) {
+        let [server, command, file_lock, peers] = &mut self.hindered;
+        let total = match hindrance {
+            Hindrance::Server => server,
+            Hindrance::Command => command,
+            Hindrance::FileLock => file_lock,
+            Hindrance::Peer(_) => peers,
+        };
+        if *total < NOTABLE && *total + time >= NOTABLE {
+            self.tracer.channel.report(&Notice::Hindered(hindrance));
         }
-        let used = self.cpu.values_mut().map(|(clock, last)| {
-            let reading = real(clock.as_raw());
-            reading - std::mem::replace(last, reading)
-        });
-        let most = used.max().unwrap_or(0);
-        self.advance_to(self.counted + most.min(LONGEST_STEP));
-        most > 0
+        *total += time;
+    }
+
+    /// Moves the clock by the work since the last call. Returns whether there was any.
+    fn count_cpu_time(&mut self) -> bool {
+        let reached =
+            self.cpu.count(&mut self.tracer.threads, self.counted, self.tracer.clock.now());
+        self.advance_to(reached.unwrap_or(self.counted));
+        reached.is_some()
     }
 
     /// The threads are looked at one by one, and a later one may wake an earlier one. So they only count as asleep if
@@ -123,7 +139,7 @@ impl Pace {
             return Situation::Busy;
         }
         self.count_cpu_time();
-        let Tracer { threads, channel, clock, socket_timeouts, .. } = &mut self.tracer;
+        let Tracer { threads, channel, clock, socket_timeouts, peers, .. } = &mut self.tracer;
         let now = clock.now();
         // Timeouts of sockets must also start beside a thread that never rests.
         let needs_all = now > self.surveyed + LONGEST_STEP;
@@ -146,13 +162,20 @@ impl Pace {
             }
         }
         self.surveyed = now;
-        let awaits_outside = awaits_file_lock
-            || clock.guards.load(SeqCst) > 0
-            || self.tracer.peers.has_open_socket();
+        let hindrance = if clock.has(Guard::Command) {
+            Some(Hindrance::Command)
+        } else if clock.has(Guard::Server) {
+            Some(Hindrance::Server)
+        } else if awaits_file_lock {
+            Some(Hindrance::FileLock)
+        } else {
+            self.suspect.is_none().then(|| peers.awaited(threads)).flatten().map(Hindrance::Peer)
+        };
+        let awaits_outside = hindrance.is_some() || clock.has(Guard::Own);
         if self.suspect.is_some() || self.count_cpu_time() || self.tracer.handle_event() {
             Situation::Busy
         } else if awaits_outside {
-            Situation::AwaitsOutside
+            Situation::AwaitsOutside(hindrance)
         } else {
             // Nothing can change during a jump.
             self.surveyed = self.next_timer().unwrap_or(now);
@@ -194,6 +217,7 @@ impl Pace {
 /// Returns what a thread is doing, and starts or ends the timeout of its socket.
 fn look_at(id: Pid, thread: &mut Thread, timeouts: &SocketTimeouts, now: Nanos) -> Activity {
     let activity = thread.activity();
+    thread.reached.take_if(|_| activity != Activity::Busy);
     if activity == Activity::Inactive && matches!(thread.state, State::OnSocket { .. }) {
         // A main thread that has ended stays listed, and would never answer an interruption.
         thread.state = State::Free;

@@ -1,7 +1,7 @@
 //! With whom the traced processes talk. A peer outside would seem to take for ever, because the clock jumps while they
 //! wait for it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
@@ -13,8 +13,9 @@ use libc::c_long;
 use nix::errno::Errno;
 use nix::unistd::Pid;
 
+use super::awaited;
 use super::syscall::{Action, Syscall};
-use super::thread::socket_of;
+use super::thread::{Thread, socket_of};
 use crate::Reason;
 
 pub(super) const CALLS: [c_long; 6] = [
@@ -44,8 +45,8 @@ pub(super) struct Peers {
     inside: BTreeSet<Address>,
     /// The inodes of the sockets that have been given `TCP_NODELAY`.
     undelayed: BTreeSet<u64>,
-    /// The sockets that lead outside and were not refused: a process, its file, and the inode.
-    outward: BTreeSet<(Pid, u64, u64)>,
+    /// The sockets that lead outside and were not refused: a process, its file, and the inode. Each has its peer.
+    outward: BTreeMap<(Pid, u64, u64), String>,
 }
 
 /// Whether a process may connect to the outside.
@@ -95,7 +96,7 @@ impl Peers {
                 if !is_tolerated && permission == Permission::None {
                     return Ok(Action::Refuse(Reason::Peer(name)));
                 }
-                self.outward.insert((process, file, socket));
+                self.outward.insert((process, file, socket), name);
             }
         }
         Ok(Action::Run)
@@ -107,10 +108,18 @@ impl Peers {
         Ok(())
     }
 
-    /// Whether an answer may come from outside.
-    pub(super) fn has_open_socket(&mut self) -> bool {
-        self.outward.retain(|&(process, file, inode)| socket_of(process, file) == Some(inode));
-        !self.outward.is_empty()
+    /// A peer outside for which a thread waits, while all sleep. Nobody reads from a socket that only sends metrics.
+    pub(super) fn awaited(&mut self, threads: &BTreeMap<Pid, Thread>) -> Option<String> {
+        self.outward.retain(|&(process, file, inode), _| socket_of(process, file) == Some(inode));
+        threads.iter().filter(|(_, thread)| !thread.is_stopped).find_map(|(id, thread)| {
+            let mut own =
+                self.outward.iter().filter(|((it, ..), _)| *it == thread.process).peekable();
+            own.peek()?;
+            let sockets = awaited::files(*id)
+                .map(|files| Vec::from_iter(files.iter().filter_map(|it| socket_of(*id, *it))));
+            let is_awaited = |inode| sockets.as_ref().is_none_or(|it| it.contains(inode));
+            own.find(|((.., inode), _)| is_awaited(inode)).map(|(_, peer)| peer.clone())
+        })
     }
 
     /// A port of this machine on which nobody listens is not outside, since it refuses a connection at once.

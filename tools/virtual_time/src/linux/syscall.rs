@@ -37,6 +37,12 @@ impl Action {
     }
 }
 
+pub(super) fn read_memory(thread: Pid, address: u64, bytes: &mut [u8]) -> nix::Result<()> {
+    let remote = RemoteIoVec { base: address as usize, len: bytes.len() };
+    let length = process_vm_readv(thread, &mut [IoSliceMut::new(bytes)], &[remote])?;
+    (length == remote.len).then_some(()).ok_or(Errno::EFAULT)
+}
+
 #[derive(Clone, Copy)]
 pub(super) struct Syscall {
     pub(super) thread: Pid,
@@ -90,9 +96,7 @@ impl Syscall {
     }
 
     pub(super) fn read_into(&self, address: u64, bytes: &mut [u8]) -> nix::Result<()> {
-        let remote = RemoteIoVec { base: address as usize, len: bytes.len() };
-        let length = process_vm_readv(self.thread, &mut [IoSliceMut::new(bytes)], &[remote])?;
-        (length == remote.len).then_some(()).ok_or(Errno::EFAULT)
+        read_memory(self.thread, address, bytes)
     }
 
     pub(super) fn read<const N: usize>(&self, address: u64) -> nix::Result<[u8; N]> {

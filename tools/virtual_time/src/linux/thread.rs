@@ -18,8 +18,14 @@ pub(super) struct Thread {
     pub(super) is_interrupted: bool,
     /// Whether a signal such as SIGSTOP has stopped its process.
     pub(super) is_stopped: bool,
+    /// The instant to which its own work has brought the thread. `None` if it has rested since.
+    pub(super) reached: Option<Nanos>,
+    /// The CPU time that has been counted.
+    cpu_time: Nanos,
     syscall: File,
     stat: File,
+    /// Some kernels are built without this file.
+    schedstat: Option<File>,
 }
 
 /// What the tracer still has to do about a thread's system call.
@@ -58,14 +64,28 @@ pub(super) enum Activity {
 impl Thread {
     pub(super) fn open(id: Pid) -> io::Result<Thread> {
         let open = |name| File::open(format!("/proc/{id}/task/{id}/{name}"));
-        Ok(Thread {
+        let mut thread = Thread {
             syscall: open("syscall")?,
             stat: open("stat")?,
+            schedstat: open("schedstat").ok(),
+            reached: None,
+            cpu_time: 0,
             process: Pid::from_raw(status(id, "Tgid", 10).ok_or(io::ErrorKind::NotFound)? as i32),
             state: State::Free,
             is_interrupted: false,
             is_stopped: false,
-        })
+        };
+        // A thread that has started another program has used time that is counted already.
+        thread.take_cpu_time();
+        Ok(thread)
+    }
+
+    /// The CPU time that the thread has used since the last call, if Linux tells that.
+    pub(super) fn take_cpu_time(&mut self) -> Option<Nanos> {
+        let mut bytes = [0; 64];
+        let length = self.schedstat.as_ref()?.read_at(&mut bytes, 0).ok()?;
+        let total = str::from_utf8(&bytes[..length]).ok()?.split(' ').next()?.parse().ok()?;
+        Some(total - std::mem::replace(&mut self.cpu_time, total))
     }
 
     /// When the tracer must interrupt the thread.

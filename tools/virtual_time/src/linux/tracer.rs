@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::atomic::Ordering::SeqCst;
 use std::{fs, io, mem, ptr};
 
 use libc::c_int;
@@ -11,8 +10,9 @@ use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::channel::Channel;
+use super::channel::{Channel, Notice};
 use super::clock::Clock;
+use super::counter::Counter;
 use super::filter::REFUSED;
 use super::peers::{self, Peers, Permission};
 use super::socket_timeouts::{self, SocketTimeouts};
@@ -21,7 +21,7 @@ use super::thread::{self, State, Thread, socket_of};
 use super::timers::{self, Timers};
 use super::vdso::Patch;
 use super::{forbidden, reads, waits};
-use crate::{Reason, Refusal, Unavailable};
+use crate::{Guard, Reason, Refusal, Unavailable};
 
 /// The signal with which a thread stops after a system call.
 const AFTER_CALL: c_int = libc::SIGTRAP | 0x80;
@@ -34,6 +34,7 @@ pub(super) struct Tracer {
     pub(super) exit_code: Option<c_int>,
     pub(super) clock: &'static Clock,
     patch: Patch,
+    counter: Counter,
     pub(super) channel: Channel,
     pub(super) threads: BTreeMap<Pid, Thread>,
     pub(super) timers: Timers,
@@ -65,6 +66,7 @@ impl Tracer {
             exit_code: None,
             clock,
             patch,
+            counter: Counter::new(),
             channel,
             threads: BTreeMap::from([(root, thread)]),
             timers: Timers::default(),
@@ -116,7 +118,7 @@ impl Tracer {
         let was_interrupted = mem::take(&mut thread.is_interrupted);
         let is_stopped = event == libc::PTRACE_EVENT_STOP && signal != libc::SIGTRAP;
         thread.is_stopped = is_stopped;
-        let is_delivery = event == 0 && signal != AFTER_CALL;
+        let mut is_delivery = event == 0 && signal != AFTER_CALL;
         let next = Syscall::of(id).and_then(|call| match (event, state) {
             (libc::PTRACE_EVENT_SECCOMP, state) => self.before_call(call, process, state),
             (libc::PTRACE_EVENT_EXEC, _) => self.after_exec(call),
@@ -125,6 +127,10 @@ impl Tracer {
                 if call.was_interrupted() && was_interrupted =>
             {
                 call.finish(socket_timeouts::result(&call)).map(|()| State::Free)
+            }
+            (0, _) if self.counter.answer(call, signal, self.clock.now()) => {
+                is_delivery = false;
+                Ok(State::Free)
             }
             (0, state) => before_signal(call, signal, state),
             (libc::PTRACE_EVENT_STOP, state) => Ok(state),
@@ -145,7 +151,10 @@ impl Tracer {
             State::Observed | State::Postponed(_) | State::Waiting(..) => libc::PTRACE_SYSCALL,
             _ => libc::PTRACE_CONT,
         };
-        self.threads.entry(id).and_modify(|thread| thread.state = state);
+        if let Some(thread) = self.threads.get_mut(&id) {
+            thread.reached.take_if(|_| matches!(state, State::Waiting(..)));
+            thread.state = state;
+        }
         let signal = if is_delivery { signal as usize } else { 0 };
         // SAFETY: these requests use no memory of this process.
         unsafe { libc::ptrace(request, id.as_raw(), 0_usize, signal) };
@@ -251,7 +260,7 @@ impl Tracer {
     fn permission(&self, process: Pid) -> Permission {
         if process == self.root {
             Permission::Full
-        } else if self.clock.guards_with_peers.load(SeqCst) > 0 {
+        } else if self.clock.has(Guard::Command) {
             Permission::AtRealSpeed
         } else {
             Permission::None
@@ -289,7 +298,8 @@ impl Tracer {
 
     fn refuse(&self, process: Pid, reason: Reason) {
         let name = fs::read_to_string(format!("/proc/{process}/comm")).unwrap_or_default();
-        self.channel.report(&Refusal { program: name.trim_end().to_owned(), reason });
+        self.channel
+            .report(&Notice::Refused(Refusal { program: name.trim_end().to_owned(), reason }));
         let _ = kill(self.root, Signal::SIGTERM);
         let _ = kill(process, Signal::SIGKILL);
     }

@@ -4,6 +4,8 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::thread::sleep;
 
+use leasehold_virtual_time::with_virtual_counter;
+
 use super::*;
 
 /// The seconds on each clock, read in each way.
@@ -63,6 +65,53 @@ fn work_moves_the_clock_and_prevents_jumps() {
         late.is_finished().to_string()
     });
     assert_eq!(child.line(), "false");
+}
+
+/// Computes for this much CPU time.
+fn compute(time: Duration) {
+    let end = now(CLOCK_THREAD_CPUTIME_ID) + time;
+    while now(CLOCK_THREAD_CPUTIME_ID) < end {}
+}
+
+/// More workers than cores must take turns, and that must not show either.
+#[test]
+fn work_at_once_does_not_add_up_but_work_in_turn_does() {
+    const JOB: Duration = Duration::from_millis(200);
+    let jobs = |work: fn()| {
+        let child = Child::traced(|| {
+            let began = now(CLOCK_MONOTONIC);
+            work();
+            (now(CLOCK_MONOTONIC) - began).div_duration_f64(JOB).to_string()
+        });
+        child.line().parse::<f64>().unwrap()
+    };
+    let threads = jobs(|| {
+        let threads = [(); 4].map(|()| std::thread::spawn(|| compute(JOB)));
+        threads.into_iter().for_each(|thread| thread.join().unwrap());
+    });
+    let processes = jobs(|| {
+        let work = || (compute(JOB), String::new()).1;
+        [(); 4].map(|()| Child::real(work)).iter().for_each(|child| drop(child.line()));
+    });
+    let in_turn = jobs(|| (0..4).for_each(|_| std::thread::spawn(|| compute(JOB)).join().unwrap()));
+    // On a busy machine, the tracer drops the time that it counts too late.
+    assert!(threads.max(processes) < 1.8 && in_turn > 2.0, "{threads} {processes} {in_turn}");
+}
+
+#[test]
+fn the_counter_of_the_cpu_follows_the_clock_only_if_that_is_asked_for() {
+    fn ticks_in(time: Duration) -> u64 {
+        let began = unsafe { std::arch::x86_64::_rdtsc() };
+        sleep(time);
+        unsafe { std::arch::x86_64::__rdtscp(&mut 0) - began }
+    }
+    let second = ticks_in(Duration::from_millis(100)) * 10;
+    let child = Child::traced(|| {
+        let asked = with_virtual_counter(|| std::thread::spawn(|| ticks_in(HOUR)));
+        let has_jumped = |ticks: u64| (300..7200).contains(&(ticks / second));
+        format!("{} {}", has_jumped(asked.join().unwrap()), has_jumped(ticks_in(HOUR)))
+    });
+    assert_eq!(child.line(), "true false");
 }
 
 #[test]

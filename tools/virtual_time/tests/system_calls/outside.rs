@@ -8,7 +8,7 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 use std::thread::{sleep, spawn};
 
-use leasehold_virtual_time::{RealSpeed, refusal, watch_terminal};
+use leasehold_virtual_time::{RealSpeed, hindrances, refusal, watch_terminal};
 
 use super::*;
 
@@ -87,22 +87,64 @@ fn a_sleep_at_real_speed_takes_its_time() {
     assert!(has_taken(Duration::from_millis(400), began));
 }
 
-#[test]
-fn the_clock_waits_for_an_answer_by_udp() {
-    let server = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let ask = || {
+/// Sends a datagram from a child of the traced process, which may not connect to the outside. Returns what `then` says.
+fn after_datagram(server: &UdpSocket, then: impl FnOnce(&UdpSocket) -> String) -> String {
+    let child = Child::real(|| {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         socket.send_to(b"?", server.local_addr().unwrap()).unwrap();
-        socket.recv(&mut [0]).unwrap().to_string()
-    };
-    assert_no_jump(
-        || assert_eq!(Child::real(ask).line(), "1"),
-        || {
-            let (_, client) = server.recv_from(&mut [0]).unwrap();
-            sleep(Duration::from_millis(200));
-            server.send_to(b"!", client).unwrap();
+        then(&socket)
+    });
+    let mut line = String::new();
+    BufReader::new(&child.output).read_line(&mut line).unwrap();
+    line.trim().to_owned()
+}
+
+#[test]
+fn the_clock_waits_for_an_answer_by_udp_however_that_is_awaited() {
+    fn epoll_of(file: i32) -> i32 {
+        let (epoll, event) = (call!(SYS_epoll_create1, 0), [EPOLLIN; 3]);
+        call!(SYS_epoll_ctl, epoll, EPOLL_CTL_ADD, file, &raw const event);
+        epoll as i32
+    }
+    fn await_epoll(epoll: i32) -> i64 {
+        call!(SYS_epoll_wait, epoll, [0; 3].as_mut_ptr(), 1, HOUR.as_millis())
+    }
+    let waits: [fn(i32) -> i64; 5] = [
+        |file| call!(SYS_recvfrom, file, [0_u8].as_mut_ptr(), 1, 0, 0, 0),
+        |file| call!(SYS_poll, [-1, 0, file, POLLIN.into()].as_mut_ptr(), 2, HOUR.as_millis()),
+        |file| {
+            let mut set = [0_u8; 128];
+            set[file as usize / 8] = 1 << (file % 8);
+            call!(SYS_select, file + 1, &raw mut set, 0, 0, 0)
         },
-    );
+        |file| await_epoll(epoll_of(file)),
+        |file| await_epoll(epoll_of(epoll_of(file))),
+    ];
+    let server = UdpSocket::bind("127.0.0.1:0").unwrap();
+    for wait in waits {
+        assert_no_jump(
+            || assert_eq!(after_datagram(&server, |it| wait(it.as_raw_fd()).to_string()), "1"),
+            || {
+                let (_, client) = server.recv_from(&mut [0]).unwrap();
+                sleep(Duration::from_millis(200));
+                server.send_to(b"!", client).unwrap();
+            },
+        );
+    }
+}
+
+#[test]
+fn only_a_socket_that_is_awaited_holds_the_clock_and_then_it_is_named() {
+    let server = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let hindrances = |then: fn(&UdpSocket) -> String| {
+        Child::traced(|| format!("{}{:?}", after_datagram(&server, then), hindrances())).line()
+    };
+    assert_eq!(hindrances(|_| (sleep(HOUR), String::new()).1), "[]");
+    let named = hindrances(|socket| {
+        socket.set_read_timeout(Some(Duration::from_secs(3))).unwrap();
+        (socket.recv(&mut [0]), String::new()).1
+    });
+    assert_eq!(named, format!("[Peer(\"{}\")]", server.local_addr().unwrap()));
 }
 
 #[test]
