@@ -182,6 +182,19 @@ fn a_task_of_python_has_the_line_that_awaits_it() {
     Program { call: "await client.ask_in_task", run: "python3 tasks.py", ..PYTHON }.assert_lines();
 }
 
+#[test]
+#[ignore = "needs Python"]
+fn no_write_of_python_has_the_line_of_an_earlier_one_on_its_connection() {
+    let client = "import os, socket
+server = socket.create_connection((os.environ['REDIS_HOST'], int(os.environ['REDIS_PORT'])))
+def ask(line):
+    server.sendall(line.encode() + b'\\r\\n')
+    print(server.recv(99))";
+    let job = "import asyncio, client\nasync def greet(): client.ask(\"ECHO hello\")\nasyncio.run(greet())\nif True:RACE";
+    let files = [PYTHON.files[0], ("lib/client.py", client), ("job.py", job)];
+    Program { files: &files, ..PYTHON }.assert_lines();
+}
+
 const NODE: Program<'static> = Program {
     runtime: "node",
     files: &[

@@ -60,6 +60,7 @@ impl Inquiry {
 
     pub(crate) async fn answer(self: Rc<Self>, mut questions: mpsc::UnboundedReceiver<Question>) {
         let mut senders = BTreeMap::new();
+        let mut known_notes = BTreeMap::new();
         let mut sources = jvm::Sources::default();
         while let Some(question) = questions.recv().await {
             let _turn = self.turn.lock().await;
@@ -70,8 +71,12 @@ impl Inquiry {
             let origin = match sender {
                 None => None,
                 Some(sender) if self.file(sender, "notes").exists() => {
-                    match self.note(sender, &format!("port {}", question.ports.client)) {
-                        Some(note) => parse(&note),
+                    let notes = self.notes(sender, &format!("port {}", question.ports.client));
+                    // A note is about one write. If there is no new one, this write has passed the script by.
+                    let is_new =
+                        known_notes.insert(question.ports, notes.len()) != Some(notes.len());
+                    match notes.last().filter(|note| is_new && *note != python::OF_THREAD) {
+                        Some(note) => parse(note),
                         None => python::origin(&self, sender).await,
                     }
                 }
@@ -107,13 +112,14 @@ impl Inquiry {
         self.folder.join(format!("{}.{extension}", sender.process))
     }
 
-    /// What that script has last noted about a subject. Each note is a line with the subject, a tab and an origin.
-    pub(super) fn note(&self, sender: &Sender, subject: &str) -> Option<String> {
-        let notes = fs::read_to_string(self.file(sender, "notes")).ok()?;
-        let mut lines = notes.split_inclusive('\n').rev();
+    /// What that script has noted about a subject, in order. Each note is a line with the subject, a tab and an origin.
+    pub(super) fn notes(&self, sender: &Sender, subject: &str) -> Vec<String> {
+        let notes = fs::read_to_string(self.file(sender, "notes")).unwrap_or_default();
+        let lines = notes.split_inclusive('\n');
         lines
-            .find_map(|line| line.strip_prefix(subject)?.strip_prefix('\t')?.strip_suffix('\n'))
+            .filter_map(|line| line.strip_prefix(subject)?.strip_prefix('\t')?.strip_suffix('\n'))
             .map(str::to_owned)
+            .collect()
     }
 
     /// Sends the signal that makes a runtime print its stacks, and returns them once one of their last words has come.

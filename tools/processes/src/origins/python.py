@@ -1,7 +1,8 @@
 """Tells which line of the user's code has sent a request. `inquiry.rs` reads the notes.
 
 A thread that waits for its reply is looked at when `test` asks. A task of asyncio has no
-thread of its own, so its writes are noted as they happen.
+thread of its own, so its writes are noted as they happen. Other writes are noted too, so
+that none has the line of an earlier one.
 """
 
 from __future__ import annotations
@@ -95,6 +96,10 @@ def note(subject: str, frame: FrameType | None, is_background: bool) -> None:
     origin = "library" if is_background else ""
     if frame:
         origin = f"{os.path.abspath(frame.f_code.co_filename)}:{frame.f_lineno}"
+    add_line(subject, origin)
+
+
+def add_line(subject: str, origin: str) -> None:
     with open(f"{FOLDER}/{os.getpid()}.notes", "a", errors="replace") as notes:
         notes.write(f"{subject}\t{origin}\n")
 
@@ -104,7 +109,12 @@ def note_writes(kind: type, name: str, address_of: Callable[[Any], Any]) -> None
 
     def noting(self: Any, *values: Any, **options: Any) -> Any:
         with contextlib.suppress(Exception):
-            note(f"port {address_of(self)[1]}", caller_of_task(), bool(creator.get()))
+            subject = f"port {address_of(self)[1]}"
+            try:
+                note(subject, caller_of_task(), bool(creator.get()))
+            except RuntimeError:
+                # This thread has no event loop.
+                add_line(subject, "thread")
         return write(self, *values, **options)
 
     setattr(kind, name, noting)

@@ -13,6 +13,9 @@ use super::inquiry::{Inquiry, PATIENCE, inherited};
 use super::parse;
 use super::process::{Sender, eventually};
 
+/// The note on a write whose thread must be asked.
+pub(super) const OF_THREAD: &str = "thread";
+
 /// A start script may replace `PYTHONPATH`. So the script is in the user's site directory too, whose name has the version.
 pub(super) fn install(folder: &Path) -> io::Result<()> {
     let site = folder.join("lib/python/site-packages");
@@ -38,5 +41,5 @@ pub(super) async fn origin(inquiry: &Inquiry, sender: &Sender) -> Option<Origin>
     let subject =
         format!("{} {}", QUESTIONS.fetch_add(1, Ordering::Relaxed), sender.waiting_thread().await?);
     pipe.write_all(subject.as_bytes()).ok()?;
-    parse(&eventually(PATIENCE, || inquiry.note(sender, &subject)).await?)
+    parse(&eventually(PATIENCE, || inquiry.notes(sender, &subject).pop()).await?)
 }
