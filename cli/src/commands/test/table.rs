@@ -16,6 +16,9 @@ pub(super) struct JsonCell<'a> {
     request: String,
     answer: Answer,
     servers: Share,
+    /// Which those are, unless they are all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    nodes: Vec<String>,
     #[serde(flatten)]
     result: &'a CellResult,
 }
@@ -26,6 +29,7 @@ pub(super) fn json(results: &Results) -> Vec<JsonCell<'_>> {
         request: cell.request(),
         answer: cell.answer,
         servers: cell.share,
+        nodes: cell.servers(),
         result,
     });
     cells.collect()
@@ -48,7 +52,7 @@ pub(super) fn add_to(report: &mut Report<()>, results: &Results) {
     for of_lock in results.table.chunk_by(|(one, _), (other, _)| one.lock == other.lock) {
         let lock = &results.profile.locks[of_lock[0].0.lock];
         report.heading(2, format!("Faults at {}", shown(lock.name())));
-        report.text("+1 stands for a further plan, which also disturbs a request that has followed the fault.");
+        report.text("+1 stands for a further plan: at other servers, or with a second fault at a request that has followed.");
         let shares = Share::all_of(lock.nodes.len()).iter().map(|share| match share {
             Share::All if lock.nodes.len() == 1 => "result",
             Share::All => "all",
@@ -71,18 +75,25 @@ pub(super) fn add_to(report: &mut Report<()>, results: &Results) {
 fn line(cells: &[(Cell, CellResult)]) -> Vec<String> {
     let mut line = vec![cells[0].0.answer.name().to_owned()];
     let mut why = BTreeSet::new();
-    for (_, result) in cells {
-        line.push(match result {
-            CellResult::Played { plans, hazards } => {
-                why.extend(hazards.iter().map(|hazard| hazard.name()));
-                let word = if hazards.is_empty() { "played" } else { "failed" };
-                if *plans > 1 { format!("{word} +{}", plans - 1) } else { word.to_owned() }
+    for of_share in cells.chunk_by(|(one, _), (other, _)| one.share == other.share) {
+        let (mut played, mut has_failed, mut has_missed) = (0, false, false);
+        for (_, result) in of_share {
+            match result {
+                CellResult::Played { plans, hazards } => {
+                    why.extend(hazards.iter().map(|hazard| hazard.name()));
+                    played += plans;
+                    has_failed |= !hazards.is_empty();
+                }
+                CellResult::Missed => has_missed = true,
+                CellResult::LeftOut { reason } => _ = why.insert(reason),
             }
-            CellResult::Missed => "missed".to_owned(),
-            CellResult::LeftOut { reason } => {
-                why.insert(reason);
-                "left out".to_owned()
-            }
+        }
+        let word = if has_failed { "failed" } else { "played" };
+        line.push(match played {
+            _ if has_missed && !has_failed => "missed".to_owned(),
+            0 => "left out".to_owned(),
+            1 => word.to_owned(),
+            _ => format!("{word} +{}", played - 1),
         });
     }
     line.push(Vec::from_iter(why).join(", "));

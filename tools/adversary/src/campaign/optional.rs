@@ -1,8 +1,7 @@
 //! Optional scenarios, which play faults at further moments. They can find any hazard, but cannot make one clean.
 
-use super::choice::{Choice, at_renewal, first};
+use super::choice::first;
 use super::scenarios::{Planner, Scenario, at_attempt};
-use crate::log::Micros;
 use crate::{Fault, Hazard, Outcome, Plan, Role, Step};
 
 /// So many later keys of a group are denied at most.
@@ -29,8 +28,9 @@ impl Planner<'_> {
             first(lock).skip,
             &[Fault::Busy, Fault::Steal].map(at_attempt),
         ));
-        let Some(ttl) = lock.ttl.filter(|_| self.program.expires_in_time().is_ok()) else { return };
-        self.fail_late_renewal(ttl);
+        if lock.ttl.is_none() || self.program.expires_in_time().is_err() {
+            return;
+        }
         for skip in Vec::from_iter(self.later_leases().into_iter().map(|(skip, _)| skip)) {
             self.add_optional(Plan::alone(skip, &[Step::first(Fault::Pause, Role::Work)]));
         }
@@ -55,21 +55,5 @@ impl Planner<'_> {
             );
             self.agenda.outcomes.push((Hazard::KeyLeft, Outcome::out_of_reach(reason)));
         }
-    }
-
-    /// A client may not restart its expiry timer after a renewal. So the last renewal whose failure the work still
-    /// outlasts gets a partition too.
-    fn fail_late_renewal(&mut self, ttl: Micros) {
-        let notice = self.profile.work.time_to_notice();
-        let Some((choice, interval)) =
-            at_renewal(self.lock, notice).first().copied().zip(self.lock.interval)
-        else {
-            return;
-        };
-        let spare_times = self.lock.leases().map(|lease| lease.last_step - ttl - notice);
-        let spare = spare_times.filter(|spare| *spare > 0).min().unwrap_or(0);
-        let late =
-            Choice { number: choice.number.max((spare / interval.max(1)) as u32 + 1), ..choice };
-        self.add_optional(Plan::alone(choice.skip, &[late.step(Fault::Partition, Role::Renew)]));
     }
 }

@@ -2,6 +2,7 @@
 
 use super::choice::{Choice, at_renewal, at_work, choose, first};
 use super::scenarios::Planner;
+use crate::log::Micros;
 use crate::profile::{Sample, Usage};
 use crate::{Fault, Role, Step};
 
@@ -19,11 +20,13 @@ pub(super) struct Row {
     pub(super) is_first: bool,
     /// Whether the row was chosen because the job would be seen to work without its lease.
     pub(super) shows_work: bool,
+    /// Whether the row stands for the requests that follow the first of their kind in a lease.
+    pub(super) is_late: bool,
 }
 
 impl Row {
     fn new(role: Role, choice: Choice) -> Row {
-        Row { role, choice, stalls: Vec::new(), is_first: false, shows_work: false }
+        Row { role, choice, stalls: Vec::new(), is_first: false, shows_work: false, is_late: false }
     }
 
     /// The renewal that a stall at this `step` of work makes due. At one of the first steps, the renewer may not have
@@ -84,7 +87,15 @@ impl Planner<'_> {
             sent.map(move |(role, _)| Row::new(role, Choice { skip, number: 1, hits: 1 }))
         });
         let mut rows = Vec::from(firsts.map(|row| Row { is_first: true, ..row }));
-        for row in outlasted.chain([Row::new(Role::Acquire, usual)]).chain(later) {
+        let late = [
+            self.late_row(Role::Renew, |it| it.renewals),
+            self.late_row(Role::Check, |it| it.checks),
+        ];
+        for row in outlasted
+            .chain([Row::new(Role::Acquire, usual)])
+            .chain(later)
+            .chain(late.into_iter().flatten())
+        {
             match rows.iter_mut().find(|known| known.is_same_request(&row)) {
                 Some(known) if row.shows_work => *known = Row { is_first: known.is_first, ..row },
                 Some(_) => {}
@@ -147,6 +158,22 @@ impl Planner<'_> {
             .into_iter()
             .map(|step| Row::after_stall(step, with_two_spare_steps.contains(&step)))
             .collect()
+    }
+
+    /// A late one of the requests with this role, of which a lease has so many. Other code may send it than the first.
+    /// It is the last after whose failure the work would still outlast its lease, and at least the second.
+    fn late_row(&self, role: Role, count: fn(&Sample) -> u32) -> Option<Row> {
+        let lock = self.lock;
+        let needed = lock.ttl.unwrap_or(0) + self.profile.work.time_to_notice();
+        let latest = |lease: &Sample| {
+            let interval = lease.length / Micros::from(count(lease) + 1);
+            let interval = lock.interval.filter(|_| role == Role::Renew).unwrap_or(interval);
+            let spare = lease.last_step - needed;
+            (spare > 0).then(|| count(lease).min((spare / interval.max(1)) as u32 + 1))
+        };
+        let number = lock.leases().filter_map(latest).min().unwrap_or(0).max(2);
+        let choice = choose(lock, |lease| count(lease) >= number, |_| true)?;
+        Some(Row { is_late: true, ..Row::new(role, Choice { number, ..choice }) })
     }
 
     /// A few later leases that may come from other code than the first, with their positions. Only leases count whose

@@ -11,44 +11,80 @@ use crate::oracles::requirements::{Aim, Program};
 use crate::profile::Exclusion;
 use crate::{Answer, Cell, Experiment, Fault, Hazard, Role, Share, Step};
 
+/// A refusal, a timeout and an error that last. These show a program whose majority depends on which servers answer.
+const AT_EACH_SERVER: [Answer; 3] =
+    [Answer::DeniedForGood, Answer::SilentForGood, Answer::ClosedForGood];
+
 impl Planner<'_> {
     pub(super) fn fill_table(&mut self) {
         let rows = self.rows();
         for row in &rows {
-            let is_sent = self.sends(row.role);
             // If no row of this kind shows the work, the first must say that its hazards are not checked.
             let is_hidden = !rows.iter().any(|other| other.role == row.role && other.shows_work);
             for answer in Answer::ALL {
                 for share in [Share::All, Share::Majority, Share::Minority] {
-                    let Choice { skip, number, .. } = row.choice;
-                    let stall = row.stalls.first().copied();
-                    let cell = Cell {
-                        lock: self.index,
-                        lease: skip + 1,
-                        role: row.role,
-                        number,
-                        stall,
-                        answer,
-                        share,
-                    };
-                    let mut aims =
-                        if row.is_first { self.aims_at_requests(cell) } else { Vec::new() };
-                    if row.shows_work || row.is_first && is_hidden {
-                        aims.extend(self.aims_at_work(row, cell));
-                    }
-                    let scenario = self.scenario(aims, row.choice, &row.plans(&self.steps(cell)));
-                    if is_sent && Share::all_of(self.lock.nodes.len()).contains(&share) {
-                        self.add_cell(row, cell, scenario);
-                    }
+                    self.add_cells(row, answer, share, row.is_first && is_hidden);
                 }
             }
         }
+    }
+
+    /// Adds the cells of a row for one answer and one share. Only that of the usual servers has aims.
+    fn add_cells(&mut self, row: &Row, answer: Answer, share: Share, stands_for_work: bool) {
+        let Choice { skip, number, .. } = row.choice;
+        let (lock, role, stall) = (self.index, row.role, row.stalls.first().copied());
+        let is_played = self.sends(role) && Share::all_of(self.lock.nodes.len()).contains(&share);
+        for (position, nodes) in self.server_sets(row, answer, share).into_iter().enumerate() {
+            let cell = Cell { lock, lease: skip + 1, role, number, stall, answer, share, nodes };
+            let is_usual = position == 0;
+            let mut aims = Vec::new();
+            if is_usual && row.is_first {
+                aims.extend(self.aims_at_requests(cell));
+            }
+            if is_usual && (row.shows_work || stands_for_work) {
+                aims.extend(self.aims_at_work(row, cell));
+            }
+            let scenario = Scenario {
+                experiment: (is_usual && row.is_first && stall.is_none())
+                    .then_some(Experiment::Cell(role, answer, share)),
+                ..self.scenario(aims, row.choice, &row.plans(&self.steps(cell)))
+            };
+            if is_played {
+                self.add_cell(row, cell, scenario);
+            }
+        }
+    }
+
+    /// The sets of servers that make up a share in a row, each as a bit for each server. The usual set comes first.
+    ///
+    /// A program may treat any server in its own way. So a late row begins at the other end of the list, and each row
+    /// gets some answers from each server on.
+    fn server_sets(&self, row: &Row, answer: Answer, share: Share) -> Vec<u16> {
+        let mut servers = servers_to_disturb(self.program);
+        // If a client asks its servers in turn, only a slow reply of the last ones comes long after its lease began.
+        if answer == Answer::Slow {
+            servers.sort_by(|one, other| other.cmp(one));
+        } else if row.is_late {
+            servers.reverse();
+        }
+        let size = match share {
+            Share::All => return vec![0],
+            Share::Majority => servers.len() + 1 - self.lock.quorum(),
+            Share::Minority => 1,
+        };
+        let bits = |set: &[usize]| set.iter().fold(0, |bits, node| bits | 1 << node);
+        let from = |start: usize| {
+            bits(&Vec::from_iter(servers.iter().copied().cycle().skip(start).take(size)))
+        };
+        let starts = if AT_EACH_SERVER.contains(&answer) { servers.len() } else { 1 };
+        (0..starts.max(1)).map(from).collect()
     }
 
     fn add_cell(&mut self, row: &Row, cell: Cell, scenario: Scenario) {
         let is_aimed = !scenario.aims.is_empty();
         if self.profile.ignores_work {
             // The runs take turns, and the user's checks judge none of them, so only those are played that have an aim.
+            let scenario = Scenario { experiment: None, ..scenario };
             return self.agenda.scenarios.extend(is_aimed.then_some(scenario));
         }
         let step = row.choice.step(cell.answer.fault(), cell.role);
@@ -70,32 +106,16 @@ impl Planner<'_> {
             // A rival may keep the lock after this fault, so the recovery needs a run of its own.
             self.add_recovery(&[Hazard::NeverRecovers], Choice { hits: 1, ..row.choice }, step);
         }
-        let is_experiment = row.is_first && cell.stall.is_none();
         self.agenda.scenarios.push(Scenario {
             cell: Some(cell),
-            experiment: is_experiment.then_some(Experiment::Cell(
-                cell.role,
-                cell.answer,
-                cell.share,
-            )),
             watches_recovery: must_recover && !step.lets_rival_in(),
             ..scenario
         });
     }
 
     /// The faults of a cell.
-    fn steps(&self, Cell { role, number, answer, share, .. }: Cell) -> Vec<Step> {
-        let mut servers = servers_to_disturb(self.program);
-        if answer == Answer::Slow {
-            // If a client asks its servers in turn, only a slow reply of the last ones comes long after its lease began.
-            servers.sort_by(|one, other| other.cmp(one));
-        }
-        let step = Step { number: Some(number), ..Step::first(answer.fault(), role) };
-        let step = match share {
-            Share::All => step,
-            Share::Majority => step.at(servers.into_iter().rev().skip(self.lock.quorum() - 1)),
-            Share::Minority => step.at(servers.into_iter().take(1)),
-        };
+    fn steps(&self, Cell { role, number, answer, nodes, .. }: Cell) -> Vec<Step> {
+        let step = Step { number: Some(number), nodes, ..Step::first(answer.fault(), role) };
         let each = Step { number: None, ..step };
         match (answer, role) {
             (Answer::ErrorForGood, _) => vec![step, each],

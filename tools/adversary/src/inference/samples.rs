@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{median, service};
+use crate::Role;
 use crate::analysis::activity::Activity;
 use crate::analysis::ledger::Lease;
 use crate::analysis::unprotected::Lapse;
@@ -57,6 +58,8 @@ pub(super) fn measure(
             let on_key = log.between(lease.from, lease.until).iter().filter_map(|entry| {
                 Some((entry.at, entry.event.request().filter(|request| request.key == lease.key)?))
             });
+            let checks = on_key.clone().filter(|(_, it)| it.role() == Some(Role::Check));
+            sample.checks = (checks.count() / lock.nodes.len().max(1)) as u32;
             let rests =
                 on_key.filter_map(|(at, request)| Some(request.after.as_ref()?.expires - at));
             sample.longest_rest = rests.filter(|rest| *rest < NEVER / 2).max().unwrap_or(0);

@@ -57,9 +57,19 @@ pub struct Cell {
     pub stall: Option<u32>,
     pub answer: Answer,
     pub share: Share,
+    /// Which servers make up the share, as a bit for each. Without any: all.
+    pub(crate) nodes: u16,
 }
 
 impl Cell {
+    /// The names of the servers that give the answer, as in a plan. There are none if all do.
+    pub fn servers(&self) -> Vec<String> {
+        (0..u16::BITS)
+            .filter(|node| self.nodes >> node & 1 == 1)
+            .map(|it| format!("n{it}"))
+            .collect()
+    }
+
     /// The request in words, such as `renew#9 in lease 2`.
     pub fn request(&self) -> String {
         let mut words = format!("{}#{}", self.role.word(), self.number);

@@ -218,6 +218,9 @@ pub(crate) struct Sample {
     pub(crate) length: Micros,
     pub(crate) ttl: Option<Micros>,
     pub(crate) renewals: u32,
+    /// How often the program has read the key at one server.
+    #[serde(skip)]
+    pub(crate) checks: u32,
     /// The most that was ever left of it.
     pub(crate) longest_rest: Micros,
     /// From the last renewal to the end.

@@ -37,8 +37,10 @@ pub(super) enum Vote {
 pub(super) enum Quorum {
     Majority,
     One,
-    FirstServer,
-    LastServer,
+    /// Only the answer of this server counts.
+    Server(usize),
+    /// The agreement of this server is enough too.
+    MajorityOr(usize),
     All,
 }
 
@@ -137,8 +139,9 @@ pub(super) fn table() -> Vec<Vec<Decision>> {
     for call in [Acquire, Renew, Release] {
         // The correct job ignores the result of its release, so it does not matter how that is counted.
         let counted = |values: usize| if call == Release { 1 } else { values };
+        let favourites = [Quorum::Server, Quorum::MajorityOr].map(|quorum| [0, 1, 2].map(quorum));
         let quorums =
-            [Quorum::Majority, Quorum::One, Quorum::FirstServer, Quorum::LastServer, Quorum::All];
+            [[Quorum::Majority, Quorum::One, Quorum::All], favourites[0], favourites[1]].concat();
         table.push(entry(&quorums[..counted(quorums.len())], |it| Decision::Needs(call, it)));
         for answer in REFUSALS.into_iter().chain(ERRORS) {
             let votes = [Vote::Against, Vote::For, Vote::Abstains];
@@ -170,6 +173,8 @@ pub(super) enum Place {
     Everywhere,
     /// One of the two phases of a job, counted from 0.
     Phase(usize),
+    /// Each renewal of a lease but the first.
+    LateRenewal,
     /// The second of two jobs.
     LaterLease,
 }
@@ -183,7 +188,13 @@ pub(super) struct Mutant {
 impl Mutant {
     /// Each wrong value of each entry, in each place where the job can come to that entry.
     pub(super) fn all() -> Vec<Mutant> {
-        let places = [Place::Everywhere, Place::Phase(0), Place::Phase(1), Place::LaterLease];
+        let places = [
+            Place::Everywhere,
+            Place::Phase(0),
+            Place::Phase(1),
+            Place::LateRenewal,
+            Place::LaterLease,
+        ];
         let changed = table().into_iter().flat_map(|values| values.into_iter().skip(1));
         let all = changed.flat_map(|decision| places.map(|place| Mutant { decision, place }));
         all.filter(Mutant::is_reachable).collect()
@@ -203,6 +214,7 @@ impl Mutant {
         match self.place {
             Place::Everywhere => true,
             Place::Phase(_) => is_during_work,
+            Place::LateRenewal => is_during_work && !matches!(self.decision, Checks(_)),
             Place::LaterLease => !self.harms_next_job(),
         }
     }

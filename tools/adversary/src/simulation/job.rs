@@ -111,6 +111,8 @@ struct Shared {
     decisions: Vec<Decision>,
     finished_jobs: Cell<usize>,
     phase: Cell<usize>,
+    /// How many renewals of the present lease have begun.
+    renewals: Cell<usize>,
     valid_until: Cell<Micros>,
     is_refused: Cell<bool>,
     is_released: Cell<bool>,
@@ -136,6 +138,7 @@ impl Worker {
         let mutant = self.job.mutant.filter(|mutant| match mutant.place {
             Place::Everywhere => true,
             Place::Phase(phase) => self.shared.phase.get() == phase,
+            Place::LateRenewal => self.shared.renewals.get() > 1,
             Place::LaterLease => self.shared.finished_jobs.get() > 0,
         });
         mutant.map(|it| it.decision).into_iter().chain(self.shared.decisions.iter().copied())
@@ -187,8 +190,9 @@ impl Worker {
         let (counted, needed) = match look_up!(self, Needs(call)) {
             Quorum::Majority => (answers, majority(voters)),
             Quorum::One => (answers, 1),
-            Quorum::FirstServer => (&answers[..1], 1),
-            Quorum::LastServer => (&answers[answers.len() - 1..], 1),
+            Quorum::Server(node) => (&answers[node..=node], 1),
+            Quorum::MajorityOr(node) if answers[node] == Answer::Agreed => (answers, 1),
+            Quorum::MajorityOr(_) => (answers, majority(voters)),
             Quorum::All => (answers, answers.len()),
         };
         let failures = counted.iter().copied().filter(|it| vote(*it) != Vote::For);
@@ -229,6 +233,7 @@ impl Worker {
     pub(super) async fn acquire(&mut self) -> bool {
         self.shared.is_refused.set(false);
         self.shared.is_released.set(false);
+        self.shared.renewals.set(0);
         let first_try = self.world.now();
         let first_token = self.world.new_token();
         loop {
@@ -364,6 +369,7 @@ impl Worker {
                 () = self.sleep(sent + self.job.ttl / 4 - self.world.now()) => {}
             }
             sent = self.world.now();
+            self.shared.renewals.set(self.shared.renewals.get() + 1);
             let mut answer = self.call(Call::Renew).await;
             if ERRORS.contains(&answer) && self.job.caller.retries_renewal {
                 self.sleep(MS).await;
