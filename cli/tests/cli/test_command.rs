@@ -62,6 +62,17 @@ fn a_plan_shows_its_timeline_on_every_server_until_the_mistake_is_fixed() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_replay_that_passes_shows_its_timeline_with_verbose() {
+    let (code, text) =
+        test_in(&with_plan(PLAN), &["--replay", "plan.toml", "-v"], "steps=6").quiet();
+    let story = ["it acquires the lock", "a rival has the lock", "but does not own it"];
+    let places = story.map(|part| text.find(part));
+    assert!(code == 0 && places[0].is_some() && places.is_sorted(), "{text}");
+    assert!(!text.contains("FOUND"), "{text}");
+}
+
+#[test]
 fn the_manual_lists_every_hazard_point_and_fault() {
     let page = include_str!("../../../docs/internals/hazards.md");
     let severity = |hazard: &Hazard| format!("{:?}", hazard.severity()).to_lowercase();

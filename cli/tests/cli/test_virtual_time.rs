@@ -6,10 +6,10 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use leasehold_tests::command::leasehold;
-use leasehold_tests::{Program, program_path};
+use leasehold_tests::{Program, program_path, programs};
 use tempfile::TempDir;
 
-use crate::test_hazards::CLIENT;
+use crate::test_hazards::{CLIENT, test_in};
 
 /// Tests a script for bash, and returns the exit code and the JSON.
 fn test(folder: &TempDir, options: &[&str], script: &str) -> (i32, String) {
@@ -44,6 +44,62 @@ fn a_wait_of_minutes_is_seen_to_end_and_its_plan_keeps_that_patience() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn one_denied_copy_is_watched_for_ten_minutes_unless_that_takes_real_time() {
+    let folder = tempfile::tempdir().unwrap();
+    let job =
+        |waiting: &str| format!("until take lock:job; do {waiting}; done; work; release lock:job");
+    let impatient = job("((++tries < 9)) || break; sleep 60");
+    let (code, json) = test(&folder, &[], &impatient);
+    let replay = ["--replay", "counterexamples/works_after_denial.toml"];
+    let plan = fs::read_to_string(folder.path().join(replay[1])).unwrap();
+    assert!(code == 1 && plan.contains("patience = \"10m\""), "{plan}{json}");
+    assert_eq!(test(&folder, &replay, &impatient).0, 1);
+
+    fs::write(folder.path().join(replay[1]), plan.replace("patience", "#")).unwrap();
+    assert_eq!(test(&folder, &[&replay[..], &["--patience", "1m"]].concat(), &impatient).0, 0);
+    for (waiting, said) in [("sleep 60", "after 10m;"), ("sleep 0.01", "would take real time")] {
+        let (code, json) = test(&folder, &replay, &job(waiting));
+        assert!(code == 0 && json.contains(said), "{json}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn what_nearly_every_lock_has_is_a_note_in_the_text_and_a_warning_in_json() {
+    let folder = tempfile::tempdir().unwrap();
+    let run = |options: &[&str]| {
+        let options = [&["--virtual-time", "--patience", "3s"], options].concat();
+        test_in(&folder, &options, "no_cleanup raises no_renewal steps=8").quiet()
+    };
+    let (code, text) = run(&[]);
+    assert!(
+        code == 0 && text.contains(": 0 hazards found, ") && !text.contains("warning"),
+        "{text}"
+    );
+    assert!(
+        text.contains("[blocked_by_own_key]") && text.contains("[release_fails_job]"),
+        "{text}"
+    );
+    let (_, json) = run(&["--json"]);
+    assert!(json.contains(": 2 warnings, "), "{json}");
+}
+
+#[test]
+#[ignore = "needs other programs"]
+fn the_clock_of_each_server_follows_the_jumps() {
+    let folder = tempfile::tempdir().unwrap();
+    let job = r#"for _ in {1..100}; do
+            ask SET probe 1 PX 100; read -t 0.2 -r <&3; ask EXISTS probe && exit 8
+        done; exit 7"#;
+    for server in programs() {
+        let options = ["--server", program_path(server).unwrap().to_str().unwrap()];
+        let (_, json) = test(&folder, &options, job);
+        assert!(json.contains("exit code 7"), "{server:?}: {json}");
+    }
+}
+
+#[test]
 fn the_first_run_gets_more_time_for_a_long_ttl_unless_the_user_has_set_it() {
     let folder = tempfile::tempdir().unwrap();
     let job = r#"ask SET lock:job "$token" NX PX 500000; sleep 400; release lock:job; exit 7"#;
@@ -70,7 +126,7 @@ fn another_server_is_refused_unless_via_names_it_and_then_it_has_its_time() {
         for mut client in listener.incoming().flatten() {
             let _ = BufReader::new(&client).read_line(&mut String::new());
             for part in ["o", "k\n"] {
-                thread::sleep(Duration::from_millis(300));
+                thread::sleep(Duration::from_millis(800));
                 let _ = client.write_all(part.as_bytes());
             }
         }
@@ -94,6 +150,7 @@ fn another_server_is_refused_unless_via_names_it_and_then_it_has_its_time() {
     let options = ["test", "--json", "--via", "MOCK", "--verify", "true"];
     let json = leasehold(folder.path(), &options).stdout;
     assert!(json.contains("exit code 7"), "{json}");
+    assert!(json.contains("real speed while runs waited for a server of --via"), "{json}");
 }
 
 #[test]

@@ -95,7 +95,7 @@ pub use profile::{Lock, Profile};
 pub use results::allowance::Allowance;
 pub use results::conclusion::{Assessment, Conclusion, Headline, Policy, Required};
 pub use results::{
-    CellResult, Coverage, Explored, Finding, Outcome, Refusal, Results, Scope, Verdict,
+    CellResult, Coverage, Explored, Finding, Form, Outcome, Refusal, Results, Scope, Verdict,
 };
 pub use runtime::{Backend, CopyHandle, Endpoints, MAX_EVENTS, Ports, Question, Runtime, Servers};
 pub use schedule::Schedule;

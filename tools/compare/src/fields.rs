@@ -1,6 +1,6 @@
 //! What a test has shown about each field of a description.
 
-use leasehold_adversary::{Hazard, Lock, Micros, Outcome, Scope, Verdict, rounded};
+use leasehold_adversary::{Form, Hazard, Lock, Micros, Outcome, Scope, Verdict, rounded};
 use leasehold_model::description::format_duration;
 use leasehold_model::verdict::Status;
 use serde::Serialize;
@@ -62,11 +62,11 @@ type Judged = (Standing, String);
 
 pub(crate) fn all(sides: Sides<'_>, findings: &[Finding]) -> Vec<Field> {
     let file = sides.file;
-    let rules = Hazard::ALL.iter().filter_map(|&it| Some((it, rule(it, false, file).ok()?)));
+    let rules = Hazard::ALL.iter().filter_map(|&it| Some((it, rule(it, Form::Usual, file).ok()?)));
     let rules: Vec<(Hazard, Rule)> = rules.collect();
     let mut names: Vec<&str> = file.written.iter().map(|field| field.name.as_str()).collect();
     // A default is a claim too.
-    let other_form = rule(Hazard::RenewalAfterOwnRelease, true, file).ok();
+    let other_form = rule(Hazard::RenewalAfterOwnRelease, Form::StoresKey, file).ok();
     let suspects = rules.iter().map(|(_, rule)| rule).chain(&other_form).map(|it| it.suspects[0]);
     for name in [NODES, TTL, RENEW_EVERY].into_iter().chain(suspects) {
         if !names.contains(&name) {
@@ -226,7 +226,10 @@ fn missing_evidence(sides: Sides<'_>, hazards: &[Hazard], findings: &[Finding]) 
     if tested.outcomes.keys().any(|(_, scope)| matches!(scope, Scope::Plan(_))) {
         return Some("a replay plays only its plans".to_owned());
     }
-    let outcomes = || tested.outcomes.iter().filter(|((hazard, _), _)| hazards.contains(hazard));
+    let outcomes = || {
+        let all = tested.outcomes.iter().filter(|(_, it)| !it.has_form(Form::WithinLease));
+        all.filter(|((hazard, _), _)| hazards.contains(hazard))
+    };
     let gap = outcomes().find_map(|(&(hazard, scope), Outcome { verdict, reason, .. })| {
         let finding = findings.iter().find(|it| (it.hazard, it.scope) == (hazard, scope));
         match (verdict, finding) {

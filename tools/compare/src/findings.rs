@@ -54,7 +54,7 @@ pub(crate) fn all(sides: Sides<'_>) -> Vec<Finding> {
 }
 
 fn finding(sides: Sides<'_>, hazard: Hazard, scope: Scope, found: &adversary::Finding) -> Finding {
-    let (rule, (relation, reason)) = match rule(hazard, found.has_stored_key, sides.file) {
+    let (rule, (relation, reason)) = match rule(hazard, found.form, sides.file) {
         Ok(mut rule) => {
             if hazard == Hazard::TwoHolders && found.plan.delays_release() {
                 rule.suspects =

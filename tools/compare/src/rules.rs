@@ -1,6 +1,6 @@
 //! What each hazard of `test` means in the model, and which fields of a description keep it away.
 
-use leasehold_adversary::Hazard;
+use leasehold_adversary::{Form, Hazard};
 use leasehold_model::description::Library;
 use leasehold_world::Property;
 use leasehold_world::lifecycle::WorkEnds;
@@ -46,11 +46,9 @@ impl Rule {
 }
 
 /// The rule of a hazard, or else why the model says nothing about it.
-///
-/// `renewal_after_own_release` has two forms: its renewal `has_stored_key`, or the program has complained.
 pub(crate) fn rule(
     hazard: Hazard,
-    has_stored_key: bool,
+    form: Form,
     file: &DescriptionFile,
 ) -> Result<Rule, &'static str> {
     use Property::*;
@@ -63,7 +61,7 @@ pub(crate) fn rule(
     let in_one_request = |rule| Rule { is_in_one_request: true, ..rule };
     Ok(match hazard {
         // It is a zombie only if the client has timed out first, and the finding does not say that.
-        Hazard::RenewalAfterOwnRelease if has_stored_key => {
+        Hazard::RenewalAfterOwnRelease if form == Form::StoresKey => {
             let suspects = [fields.stop(), fields.recreation(), fields.home_made(&[CANCEL])];
             rule(&[NoRevival], &[NoZombie], suspects.concat())
         }
@@ -89,6 +87,9 @@ pub(crate) fn rule(
             rule(&[WorkExclusion], &[], fields.work_ends())
         }
         Hazard::RenewerDies => rule(&[WorkExclusion], &[RenewalsRetried], fields.work_ends()),
+        Hazard::WorksAfterRefusedRenewal if form == Form::WithinLease => {
+            return Err("the work has ended by its deadline, and `check` demands no more");
+        }
         // A renewal that takes the rival's key for its own is never refused, so the program's clock cannot help.
         Hazard::WorksAfterRefusedRenewal => {
             rule(&[WorkExclusion], &[OwnKeysOnly], fields.work_ends())

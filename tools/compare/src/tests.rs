@@ -39,6 +39,7 @@ fn outcome(verdict: Seen, reason: &str) -> Outcome {
         is_for_other_test: false,
         is_in_doubt: false,
         finding: None,
+        timeline: None,
     }
 }
 
@@ -53,7 +54,7 @@ fn found(hazard: Hazard, faults: &str, text: &str) -> Outcome {
         remedy: String::new(),
         severity: hazard.severity(),
         is_allowed: false,
-        has_stored_key: false,
+        form: adversary::Form::Usual,
     };
     Outcome { finding: Some(Box::new(finding)), ..outcome(Seen::Found, text) }
 }
@@ -187,13 +188,22 @@ fn a_violation_that_the_file_accepts_is_not_ruled_out() {
 #[test]
 fn a_renewal_that_stores_the_key_has_other_properties_than_a_complaint() {
     let stray = Hazard::RenewalAfterOwnRelease;
-    let relation = |has_stored_key| {
+    let relation = |form| {
         let mut seen = found(stray, "hold renew#1", "");
-        seen.finding.as_mut().unwrap().has_stored_key = has_stored_key;
+        seen.finding.as_mut().unwrap().form = form;
         Case::new(FIXED).violates(Property::NoZombie).with(stray, seen).relation()
     };
-    assert_eq!(relation(true), Relation::Predicted);
-    assert_eq!(relation(false), Relation::Contradicts);
+    assert_eq!(relation(adversary::Form::StoresKey), Relation::Predicted);
+    assert_eq!(relation(adversary::Form::Usual), Relation::Contradicts);
+}
+
+#[test]
+fn work_that_ends_at_its_old_deadline_contradicts_no_description() {
+    let hazard = Hazard::WorksAfterRefusedRenewal;
+    let mut seen = found(hazard, "steal renew#1", "");
+    assert_eq!(Case::new(FIXED).with(hazard, seen.clone()).relation(), Relation::Contradicts);
+    seen.finding.as_mut().unwrap().form = adversary::Form::WithinLease;
+    assert_eq!(Case::new(FIXED).with(hazard, seen).relation(), Relation::NotCovered);
 }
 
 #[test]
@@ -262,9 +272,11 @@ fn every_contradiction_has_a_field_and_check_never_rules_out_what_it_reports() {
         let text = template(library);
         for &hazard in Hazard::ALL {
             let case = Case::new(&text).finds(hazard, "steal acquire#1");
-            let Ok(rule) = rules::rule(hazard, false, &case.file) else { continue };
+            let Ok(rule) = rules::rule(hazard, adversary::Form::Usual, &case.file) else {
+                continue;
+            };
             assert_eq!(case.names(Standing::Contradicted).len(), 1, "{hazard} in {text}");
-            let other_form = rules::rule(hazard, true, &case.file).unwrap();
+            let other_form = rules::rule(hazard, adversary::Form::StoresKey, &case.file).unwrap();
             let known: Vec<Property> = rule.properties().chain(other_form.properties()).collect();
             for property in Property::ALL {
                 let is_namesake = property.failures().contains(&hazard.failure());
@@ -280,7 +292,7 @@ fn an_error_is_known_to_check_if_no_field_is_suspected_of_it() {
     let text = "library = 'custom'\nttl = '8s'\nlifecycle.work_ends = 'never'\n";
     let file = DescriptionFile::new(text.parse().unwrap(), text);
     for hazard in Hazard::ALL {
-        let rule = rules::rule(*hazard, false, &file);
+        let rule = rules::rule(*hazard, adversary::Form::Usual, &file);
         let has_field =
             rule.is_ok_and(|rule| !rule.confirms.is_empty() || rule.suspects != [rules::LIBRARY]);
         let listing: leasehold_model::description::Description =

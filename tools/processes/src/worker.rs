@@ -119,6 +119,14 @@ async fn play(command: &[OsString], (servers, commands, mut order): Request) -> 
     });
     let runs = async {
         let mut runtime = Runtime::start(&servers, &order).await?;
+        if let Some(error) = runtime.error_of_clocks().await? {
+            return Err(Error::Unusable(format!(
+                "--virtual-time cannot be used with {}, whose clock is {} ms off after a jump; name another \
+                 server with --server, or leave --virtual-time out",
+                servers.executable.display(),
+                error / 1_000
+            )));
+        }
         loop {
             let log = session.play(&mut runtime, &order).await?;
             if !order.harness.has_instances() || log.end == End::Interrupted {

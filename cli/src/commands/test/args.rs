@@ -121,7 +121,7 @@ pub(super) struct Settings {
     #[arg(long, help_heading = "Runs")]
     pub(super) virtual_time: bool,
     /// How long the program gets to give up on a lock that is taken or unreachable [default: 10s;
-    /// in virtual time, at least 5 TTLs]
+    /// in virtual time, at least 5 TTLs, and 10m for one denied copy]
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     #[arg(help_heading = "Runs")]
     pub(super) patience: Option<Duration>,

@@ -19,7 +19,7 @@ pub(super) struct Json<'a> {
     name: Option<&'a str>,
     passed: bool,
     interrupted: bool,
-    /// The first line of the text.
+    /// The first line of the text, but with every hazard counted.
     summary: String,
     /// If nothing was played: why, what to do, and the last lines of the command.
     refusal: Option<Refusal<'a>>,
@@ -150,7 +150,7 @@ pub(super) fn of<'a>(summary: &Summary<'a>) -> Json<'a> {
         name: summary.test.name.as_deref(),
         passed: summary.status() == ExitStatus::Success,
         interrupted: results.is_interrupted,
-        summary: format!("{}: {}", summary.verdict().1, summary.counts()),
+        summary: format!("{}: {}", summary.verdict().1, summary.counts_of(|_| true)),
         refusal: summary.refusal().map(|(reason, remedy)| Refusal {
             reason,
             remedy,

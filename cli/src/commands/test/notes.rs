@@ -7,7 +7,7 @@ use leasehold_history::words::list;
 use leasehold_world::counted;
 
 use super::summary::{Entry, Summary};
-use super::{other_servers, table};
+use super::{other_servers, table, virtual_time};
 
 impl Summary<'_> {
     /// The schedules that were played, unless all of the user's checks have failed.
@@ -122,6 +122,7 @@ impl Summary<'_> {
             "time was virtual, but a database's own clock and the times of files were not"
                 .to_owned()
         }));
+        notes.extend(virtual_time::note_on_real_speed(&self.results.hindrances));
         let has_failed_fast =
             self.args.fail_fast && self.entries.iter().any(|entry| entry.is_error());
         notes.extend(table::gap(self.results).filter(|_| !has_failed_fast));

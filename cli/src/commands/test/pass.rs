@@ -6,11 +6,11 @@ use leasehold_world::counted;
 
 use super::other_servers;
 use super::summary::{Entry, Summary, share_fix};
-use super::text::{NAMES, add_headline, add_unseen, findings, shown, unseen};
+use super::text::{NAMES, add_common, add_headline, add_unseen, findings, shown, unseen};
 use crate::layout::Stream;
 use crate::report::{Level, Report};
 
-/// The most rows of a pass, besides its warnings.
+/// The most rows of a pass, besides its findings.
 const ROWS: usize = 10;
 
 /// Adds the whole result of a test that has passed. The gaps of single hazards get their reasons as far as there is room,
@@ -69,7 +69,8 @@ fn add_warnings(report: &mut Report<()>, summary: &Summary<'_>) {
     if let Some((text, advice)) = other_servers::warning(summary.other_servers) {
         report.finding(Level::Warning, text, advice);
     }
-    let seen = Vec::from_iter(summary.entries.iter().filter(|it| it.outcome.finding.is_some()));
+    let seen = summary.entries.iter().filter(|it| it.outcome.finding.is_some());
+    let (common, seen): (Vec<_>, Vec<_>) = seen.partition(|it| it.is_common());
     for group in seen.chunk_by(|one, other| share_fix(one, other)) {
         findings(report, summary, group, false);
     }
@@ -80,6 +81,7 @@ fn add_warnings(report: &mut Report<()>, summary: &Summary<'_>) {
             report.finding(level, shown(&format!("{}: {text}", described.file)), shown(&advice));
         }
     }
+    common.iter().for_each(|entry| add_common(report, entry));
 }
 
 /// Adds what follows the warnings, with the reasons of the first `explained` of the `gaps`.

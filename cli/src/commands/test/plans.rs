@@ -135,7 +135,9 @@ pub(super) fn save(
         let lock = results.lock_of(hazard, finding).map_or("", |lock| &lock.pattern);
         let plan = PlanFile::new(hazard, test.nodes(), lock, work.as_deref(), &finding.plan)
             .for_service(test.settings.service_time.filter(|_| results.profile.is_service()))
-            .with_patience(results.grown_patience.map(|it| Duration::from_micros(it as u64)));
+            .with_patience(
+                results.patience_for(finding).map(|it| Duration::from_micros(it as u64)),
+            );
         let suffix = if scope == Scope::AllowedLocks { "-allowed" } else { "" };
         let file = folder.join(format!("{hazard}{suffix}.toml"));
         match write(&file, &plan.to_string()) {

@@ -132,6 +132,7 @@ impl Test {
             service_time: settings.service_time.map(|time| time.as_micros() as Micros),
             patience: settings.patience().as_micros() as Micros,
             timeout: settings.timeout().as_micros() as Micros,
+            has_virtual_time: settings.virtual_time,
             growing: Growing {
                 patience: settings.virtual_time && settings.patience.is_none(),
                 timeout: settings.virtual_time && settings.timeout.is_none(),

@@ -4,7 +4,7 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
 use leasehold_adversary::{
-    Assessment, Conclusion, Hazard, Headline, Lock, Moment, Outcome, Policy, Results, Scope,
+    Assessment, Conclusion, Form, Hazard, Headline, Lock, Moment, Outcome, Policy, Results, Scope,
     Trigger, Verdict, rounded,
 };
 use leasehold_history::words::{duration, list};
@@ -60,10 +60,18 @@ impl Entry<'_> {
         match self.outcome.verdict {
             _ if self.is_error() => Level::Error,
             Verdict::Clean => Level::Ok,
-            _ if self.is_allowed => Level::Note,
+            _ if self.is_allowed || self.is_common() => Level::Note,
             Verdict::Found | Verdict::Inconclusive => Level::Warning,
             Verdict::NotChecked | Verdict::NotApplicable => Level::Note,
         }
+    }
+
+    /// Whether its finding is one that nearly every program has. That is only a note, unless its plan is replayed.
+    pub(super) fn is_common(&self) -> bool {
+        let is_replayed = matches!(self.scope, Scope::Plan(_));
+        self.outcome.verdict == Verdict::Found
+            && self.outcome.has_form(Form::Common)
+            && !is_replayed
     }
 
     /// Whether this kind of test looks for the hazard in this program, or the verdict depends on it.
@@ -202,9 +210,9 @@ impl<'a> Summary<'a> {
         (level(self.headline), self.headline.words())
     }
 
-    /// The rest of the first line, with all hazards.
+    /// The rest of the first line, with all hazards but the [common](Entry::is_common) findings.
     pub(super) fn counts(&self) -> String {
-        self.counts_of(|_| true)
+        self.counts_of(|entry| !entry.is_common())
     }
 
     /// The rest of the first line, with the hazards that `is_counted` accepts.
@@ -230,7 +238,7 @@ impl<'a> Summary<'a> {
         let count = |verdict| self.with(verdict).filter(|entry| is_counted(entry)).count();
         let counts = verdicts.into_iter().filter_map(|verdict| match count(verdict) {
             1.. if verdict == Verdict::Found && self.status() == ExitStatus::Success => {
-                Some(self.accepted_findings())
+                Some(self.accepted_findings(is_counted))
             }
             count if verdict == Verdict::Found => {
                 Some(format!("{} found", counted(count, "hazard")))
@@ -259,9 +267,10 @@ impl<'a> Summary<'a> {
     }
 
     /// Why a test with findings has passed.
-    fn accepted_findings(&self) -> String {
-        let allowed = self.with(Verdict::Found).filter(|entry| entry.is_allowed).count();
-        let warnings = self.with(Verdict::Found).count() - allowed;
+    fn accepted_findings(&self, is_counted: fn(&Entry<'a>) -> bool) -> String {
+        let found = self.with(Verdict::Found).filter(|entry| is_counted(entry));
+        let allowed = found.clone().filter(|entry| entry.is_allowed).count();
+        let warnings = found.count() - allowed;
         let counts = [(warnings, "warning"), (allowed, "allowed hazard")].into_iter();
         let counts =
             counts.filter(|(count, _)| *count > 0).map(|(count, what)| counted(count, what));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_adversary::{Hazard, MomentKind, Outcome, Results, Timeline, Verdict};
+use leasehold_adversary::{MomentKind, Outcome, Results, Timeline, Verdict};
 use leasehold_history::words::list;
 use serde::Serialize;
 
@@ -40,8 +40,8 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
     if let Some((text, advice)) = super::other_servers::warning(summary.other_servers) {
         report.finding(Level::Warning, text, advice);
     }
-    let seen: Vec<_> =
-        summary.entries.iter().filter(|entry| entry.outcome.finding.is_some()).collect();
+    let seen = summary.entries.iter().filter(|entry| entry.outcome.finding.is_some());
+    let (common, seen): (Vec<_>, Vec<_>) = seen.partition(|it| it.is_common() && !is_detailed);
     for section in seen.chunk_by(|one, other| heading(one) == heading(other)) {
         report.heading(2, heading(section[0]));
         for group in section.chunk_by(|one, other| share_fix(one, other) && !is_detailed) {
@@ -51,6 +51,7 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
     if !seen.is_empty() {
         report.blank_line();
     }
+    common.iter().for_each(|entry| add_common(&mut report, entry));
     if summary.refusal().is_none() {
         for verdict in [Verdict::Inconclusive, Verdict::NotChecked] {
             for group in unseen(summary, verdict) {
@@ -63,6 +64,7 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
         report.finding(Level::Ok, format!("the plan no longer shows {}", entry.hazard), "");
     }
     if summary.args.verbose && summary.refusal().is_none() {
+        summary.entries.iter().for_each(|entry| add_run_without_finding(&mut report, entry));
         let others = summary.with(Verdict::Clean).chain(summary.with(Verdict::NotApplicable));
         let row = |entry: &Entry<'_>| {
             [
@@ -96,8 +98,11 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
 /// Adds the first line, and after "Partly checked" what would make the test complete.
 pub(super) fn add_headline(report: &mut Report<()>, summary: &Summary<'_>) {
     let (level, verdict) = summary.verdict();
-    let counts =
-        if summary.args.verbose { summary.counts() } else { summary.counts_of(Entry::is_relevant) };
+    let counts = if summary.args.verbose {
+        summary.counts()
+    } else {
+        summary.counts_of(|it| it.is_relevant() && !it.is_common())
+    };
     report.text(format!("{}: {}", coloured(level, verdict), shown(&counts)));
     if let Some(gap) = summary.blind_spot().filter(|gap| !gap.hint.is_empty()) {
         let reason = if gap.is_in_doubt { format!("{}; ", gap.reason) } else { String::new() };
@@ -151,6 +156,23 @@ pub(super) fn shown(text: &str) -> String {
     uncoloured(&printable_quote(text))
 }
 
+/// Adds the note on a [common](Entry::is_common) finding.
+pub(super) fn add_common(report: &mut Report<()>, entry: &Entry<'_>) {
+    report.finding(Level::Note, entry.title(), "");
+}
+
+/// Adds the timeline of a replay that no longer shows its hazard.
+fn add_run_without_finding(report: &mut Report<()>, entry: &Entry<'_>) {
+    let run = entry.outcome.timeline.as_ref().filter(|_| entry.outcome.finding.is_none());
+    let Some(run) = run else { return };
+    report.text(format!("What happened in the replay for {}:", shown(&entry.name())));
+    if run.rows.is_empty() {
+        report.verbatim(race::columns(run, race::text_width(), true));
+    } else {
+        report.code(String::from_iter(timeline(run).iter().map(|line| shown(line) + "\n")));
+    }
+}
+
 /// Findings that one change fixes.
 pub(super) fn findings(
     report: &mut Report<()>,
@@ -159,16 +181,6 @@ pub(super) fn findings(
     is_detailed: bool,
 ) {
     for (number, entry) in (1..).zip(group) {
-        // Nearly every program gets these two warnings, so they stay short.
-        let is_common = matches!(entry.hazard, Hazard::BlockedByOwnKey | Hazard::ReleaseFailsJob);
-        if is_common && !is_detailed {
-            report.finding(
-                entry.level(),
-                entry.title(),
-                format!("leasehold explain {}", entry.hazard),
-            );
-            continue;
-        }
         let lead = match entry.trigger() {
             _ if entry.outcome.verdict != Verdict::Found => "inconclusive,".to_owned(),
             Some((_, event)) if entry.plan().is_some_and(|plan| !plan.is_empty()) => {

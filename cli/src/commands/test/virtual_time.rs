@@ -1,8 +1,10 @@
-//! What `--virtual-time` says when it cannot run a program.
+//! What `--virtual-time` says when it cannot run a program, or cannot skip its waits.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use leasehold_virtual_time::{Reason, Refusal};
+use leasehold_history::words::list;
+use leasehold_virtual_time::{Hindrance, Reason, Refusal};
 
 use super::args::Settings;
 use crate::exit::Failure;
@@ -23,6 +25,18 @@ pub(super) fn refused(Refusal { program, reason }: &Refusal) -> String {
         }
     };
     super::text::shown(&format!("{program} {reason}; {remedy}leave out --virtual-time"))
+}
+
+/// The note on what has kept the clock from jumping, if anything has.
+pub(super) fn note_on_real_speed(hindrances: &BTreeSet<Hindrance>) -> Option<String> {
+    let names = hindrances.iter().map(|hindrance| match hindrance {
+        Hindrance::Server => "a server of --via".to_owned(),
+        Hindrance::Command => "--setup or --verify".to_owned(),
+        Hindrance::FileLock => "the lock of a file".to_owned(),
+        Hindrance::Peer(address) => format!("an answer from {address}"),
+    });
+    (!hindrances.is_empty())
+        .then(|| format!("time passed at its real speed while runs waited for {}", list(names, 4)))
 }
 
 /// How long a run in virtual time may really take. Its own clock stands still while it waits for a disk, for example.

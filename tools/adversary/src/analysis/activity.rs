@@ -19,6 +19,8 @@ pub(crate) struct Activity<'a> {
     pub(crate) steps: Vec<WorkDone<'a>>,
     /// The first work without a lease, for each kind of [`Lapse`].
     pub(crate) unprotected: Vec<Unprotected>,
+    /// The first work that has gone on after a renewal was refused, while the lease would otherwise have lasted.
+    pub(crate) after_refusal: Option<Unprotected>,
     /// Whether some late steps would count if the first of them was read late, by up to [`OUTPUT_LAG`].
     pub(crate) has_borderline_lapse: bool,
     /// The first line of a job that has begun without a lease, but may not need one. That line is not among the steps.
@@ -66,6 +68,7 @@ impl<'a> Activity<'a> {
             requests: Vec::new(),
             steps: Vec::new(),
             unprotected: Vec::new(),
+            after_refusal: None,
             has_borderline_lapse: false,
             unclear_job: None,
         };
@@ -86,8 +89,8 @@ impl<'a> Activity<'a> {
                 copy.ledger.follow(&profile.locks, at, event);
             }
         }
-        let Tracker { found, has_borderline_lapse, .. } = tracker;
-        Activity { unprotected: found, has_borderline_lapse, ..copy }
+        let Tracker { found, after_refusal, has_borderline_lapse, .. } = tracker;
+        Activity { unprotected: found, after_refusal, has_borderline_lapse, ..copy }
     }
 
     /// Records a step of work with the lease that covers it. Output is read late, so a lease also covers the steps just
@@ -105,7 +108,11 @@ impl<'a> Activity<'a> {
             closest.filter(|index| step.at <= self.ledger.leases[*index].until + OUTPUT_LAG);
         let new_words = profile.work.new_words(&step.work.kind, step.event);
         let may_be_covered = step.lease.is_some() || !profile.knows_all_leases();
-        if may_be_covered {
+        if let Some((lease, refused)) = self.refusal_before(profile, &step) {
+            if new_words.iter().all(|word| words_under_lock.contains(word)) {
+                tracker.step_after_refusal(self, &step, lease, refused);
+            }
+        } else if may_be_covered {
             words_under_lock.extend(new_words);
         } else if new_words.iter().any(|word| !words_under_lock.contains(word)) {
             // The pattern `billing: *` also matches "billing: still waiting", which no holder has printed.
@@ -119,6 +126,14 @@ impl<'a> Activity<'a> {
         }
         tracker.step(self, &step, closest);
         self.steps.push(step);
+    }
+
+    /// The lease that covers a step and when it was refused, if that was before the step, and the step surely needs it.
+    fn refusal_before(&self, profile: &Profile, step: &WorkDone<'_>) -> Option<(usize, Micros)> {
+        let index = step.lease.filter(|_| profile.knows_all_leases() && !profile.work.trails)?;
+        let lease = &self.ledger.leases[index];
+        let refused = lease.refused.filter(|at| step.at > at + OUTPUT_LAG)?;
+        profile.can_attribute(&profile.locks[lease.lock]).then_some((index, refused))
     }
 
     /// The index of the lease that covers a step, or else of the one that has ended last, which the step may have

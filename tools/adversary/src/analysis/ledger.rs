@@ -1,7 +1,7 @@
 //! Who holds which lock: the leases that follow from what each server has promised to the program.
 //!
 //! A promise lasts until the TTL ends, the program releases the key, or a fixture, a flush or the scheduler removes it.
-//! It does not end when a rival takes the key, because no program can know that.
+//! It does not end when a rival takes the key, because no program can know that. Once it does, the lease is *refused*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::promises::{Holder, KeyState, Promise};
 use crate::guesses::thresholds::RENEWAL_ROUND;
 use crate::log::{Effect, Event, Hint, Key, Micros, NEVER, Request, Scheduling, Token, tokens};
 use crate::profile::{Lock, Usage};
-use crate::{MAX_NODES, Role};
+use crate::{Fault, MAX_NODES, Role};
 
 /// A time in which a majority of the servers had promised a key to one token.
 #[derive(Clone, Debug)]
@@ -26,6 +26,9 @@ pub(crate) struct Lease {
     pub(crate) is_released: bool,
     /// When the program's release ran, even if the lease had expired by then.
     pub(crate) let_go: Option<Micros>,
+    /// When the program had heard so many servers refuse a renewal that no majority was left. Errors and timeouts are
+    /// no refusals.
+    pub(crate) refused: Option<Micros>,
     /// When renewals moved `until`.
     pub(crate) renewals: Vec<Micros>,
 }
@@ -218,6 +221,9 @@ impl Ledger {
         for token in concerned.copied().collect::<BTreeSet<Token>>() {
             self.update_lease((index, lock), request, token, at);
         }
+        if let Some(token) = sender {
+            self.track_refusal(lock, token, at, request);
+        }
         let has_undone_lease =
             undone.is_some_and(|token| self.has_lost_majority(lock, &request.key, token, at));
         harm_to_rival
@@ -242,6 +248,26 @@ impl Ledger {
             if let Some(lease) = holder.lease {
                 self.leases[lease].let_go.get_or_insert(at);
             }
+        }
+    }
+
+    /// Notes that a server has refused to renew a token, and whether a majority is still possible. A reply that a fault
+    /// delays may never be read, so it does not count.
+    fn track_refusal(&mut self, lock: &Lock, token: Token, at: Micros, request: &Request) {
+        let holders = self.keys.get_mut(&request.key).map(|state| &mut state.holders);
+        let Some(holder) = holders.and_then(|it| it.get_mut(&token)) else { return };
+        let is_prompt = request
+            .fault
+            .is_none_or(|it| matches!(it, Fault::Steal | Fault::Busy | Fault::Amnesia));
+        holder.promises[request.node].is_refused |= request.role() == Some(Role::Renew)
+            && request.effect() == Effect::None
+            && !tokens(&request.before).contains(&token)
+            && is_prompt
+            && !request.is_abandoned;
+        let refusals = holder.promises.iter().filter(|promise| promise.is_refused).count();
+        let lacks_majority = refusals + lock.quorum() > lock.nodes.len();
+        if let Some(lease) = holder.lease.map(|index| &mut self.leases[index]) {
+            lease.refused = lease.refused.or(Some(at)).filter(|_| lacks_majority);
         }
     }
 
@@ -336,6 +362,7 @@ impl Ledger {
                 ttl,
                 is_released: false,
                 let_go: None,
+                refused: None,
                 renewals: Vec::new(),
             });
         }

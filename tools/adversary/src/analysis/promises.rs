@@ -20,6 +20,8 @@ pub(super) struct Promise {
     pub(super) is_released: bool,
     /// Whether the late clean-up of an earlier attempt has deleted the key.
     pub(super) is_undone: bool,
+    /// Whether the program has heard this server refuse a renewal, and the server has not stored the token since.
+    pub(super) is_refused: bool,
 }
 
 /// What the servers have promised to one token.
@@ -142,6 +144,7 @@ impl KeyState {
             if let Some(holder) = self.holders.get_mut(token) {
                 let promise = &mut holder.promises[request.node];
                 promise.until = stored.expires;
+                promise.is_refused = false;
                 promise.is_known_to_program |= !request.is_abandoned;
             }
         }

@@ -172,6 +172,16 @@ pub(crate) fn timeline(run: &Run<'_>, until: Micros, key: &str, text: &str) -> T
     from_zero(Timeline { moments, rows, rival: holds_of_rival(run.log, key, until) })
 }
 
+/// The timeline of a run without a finding, for the key of its first fault or else of its first lease.
+pub(crate) fn whole_timeline(run: &Run<'_>) -> Timeline {
+    let first = run.first();
+    let disturbed = first.log.fired(0).map(|(_, key)| key).filter(|key| !key.is_empty());
+    let key = disturbed.or(first.leases(run.play.lock).next().map(|lease| &lease.key));
+    let mut whole = timeline(run, run.log.until, key.map_or("", |key| key), "");
+    whole.moments.pop();
+    whole
+}
+
 /// Sorts moments, each of which comes with its server, joins the equal ones, and leaves out what does not fit.
 pub(super) fn condensed(
     profile: &Profile,

@@ -10,7 +10,7 @@ use super::ledger::{Anomaly, Lease};
 use crate::Role;
 use crate::guesses::thresholds::{GAP_SPREAD, OUTPUT_LAG};
 use crate::log::{Key, Micros};
-use crate::profile::work::quoted;
+use crate::profile::work::{Work, quoted};
 use crate::profile::{Lock, Profile};
 
 /// How work has come to be without a lease.
@@ -18,7 +18,8 @@ use crate::profile::{Lock, Profile};
 pub(crate) enum Lapse {
     /// A job has begun without a lease. Its first step already counts.
     Starts,
-    /// A job has gone on after its lease. That counts after at least [`STEPS`] steps and [`GRACE`].
+    /// A job has gone on after its lease. That counts after at least [`STEPS`] steps and [`GRACE`], or in virtual time
+    /// once it has lasted longer than a step.
     ///
     /// [`STEPS`]: crate::guesses::thresholds::STEPS
     /// [`GRACE`]: crate::guesses::thresholds::GRACE
@@ -38,6 +39,30 @@ pub(crate) struct Unprotected {
     pub(crate) text: String,
 }
 
+/// What a job should have stopped at.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Ending {
+    Lease,
+    Refusal,
+}
+
+/// The steps of one kind that have followed an [`Ending`].
+#[derive(Clone, Copy)]
+struct Streak {
+    first: Micros,
+    /// From when the step in flight has had its time.
+    since: Micros,
+    count: usize,
+}
+
+impl Streak {
+    /// Whether the steps up to this time are more than those in flight.
+    fn is_noticed(&self, work: &Work, at: Micros) -> bool {
+        work.is_noticed(self.count, at - self.first)
+            || work.outlasts_a_step(self.count, at - self.since)
+    }
+}
+
 /// Follows the requests and steps of one copy, in order.
 pub(super) struct Tracker<'a> {
     profile: &'a Profile,
@@ -45,8 +70,10 @@ pub(super) struct Tracker<'a> {
     pub(super) found: Vec<Unprotected>,
     /// See [`Activity::has_borderline_lapse`].
     pub(super) has_borderline_lapse: bool,
-    /// For each lease that has ended and each kind of step: the first such step since, and their number.
-    streaks: BTreeMap<(usize, String), (Micros, usize)>,
+    /// See [`Activity::after_refusal`].
+    pub(super) after_refusal: Option<Unprotected>,
+    /// For each kind of step: those after the end of each lease, and those after its refusal.
+    streaks: BTreeMap<(usize, Ending, String), Streak>,
     last_attempt: Option<LockRequest<'a>>,
     has_renewed_rival: bool,
 }
@@ -57,6 +84,7 @@ impl<'a> Tracker<'a> {
             profile,
             found: Vec::new(),
             has_borderline_lapse: false,
+            after_refusal: None,
             streaks: BTreeMap::new(),
             last_attempt: None,
             has_renewed_rival: false,
@@ -111,8 +139,55 @@ impl<'a> Tracker<'a> {
             |step: &&WorkDone<'_>| step.at <= lease.until && step.lease.is_some_and(is_own);
         match copy.steps_during(index).filter(is_covered).count() {
             0 => self.report_start(step, &lease.key, (!lease.is_released).then_some(lease.until)),
-            covered => self.count_late_step(step, (index, lease), covered),
+            covered => self.count_late_step(copy, step, (index, lease), covered),
         }
+    }
+
+    /// Counts a step under a lease whose renewal has been `refused` at this time.
+    pub(super) fn step_after_refusal(
+        &mut self,
+        copy: &Activity<'_>,
+        step: &WorkDone<'_>,
+        index: usize,
+        refused: Micros,
+    ) {
+        if self.after_refusal.is_some() || !self.is_real(copy, step) {
+            return;
+        }
+        let streak = self.extend_streak(copy, step, (index, Ending::Refusal), refused);
+        self.after_refusal = streak.is_noticed(&self.profile.work, step.at).then(|| Unprotected {
+            kind: Lapse::GoesOn,
+            at: step.at,
+            key: copy.ledger.leases[index].key.clone(),
+            text: format!(
+                "{} of work in the {} after the refusal, such as {}",
+                counted(streak.count, "step"),
+                duration(step.at - refused),
+                quoted(step.event)
+            ),
+        });
+    }
+
+    /// Adds a step to those that have followed an ending at the time `end`. If a pause or a slow request has held the
+    /// work up, the step in flight may come at any time, and only what follows it tells anything.
+    fn extend_streak(
+        &mut self,
+        copy: &Activity<'_>,
+        step: &WorkDone<'_>,
+        (lease, ending): (usize, Ending),
+        end: Micros,
+    ) -> Streak {
+        let longest = self.profile.work.longest_step.unwrap_or(0) + OUTPUT_LAG;
+        let begin = || {
+            let before = copy.steps.iter().rfind(|it| it.work.kind == step.work.kind);
+            let resumed = copy.resumption().unwrap_or(0);
+            let is_steady = before.is_some_and(|it| step.at - it.at <= longest && resumed < it.at);
+            Streak { first: step.at, since: if is_steady { end } else { step.at }, count: 0 }
+        };
+        let streak =
+            self.streaks.entry((lease, ending, step.work.kind.clone())).or_insert_with(begin);
+        streak.count += 1;
+        *streak
     }
 
     /// Whether a line that matches `--work` is really a step. The expression may also match a stack trace, or a log
@@ -142,15 +217,15 @@ impl<'a> Tracker<'a> {
     /// as many steps, the fault is not to blame, and the lapse is [`Lapse::Overruns`].
     fn count_late_step(
         &mut self,
+        copy: &Activity<'_>,
         step: &WorkDone<'_>,
         (index, lease): (usize, &Lease),
         covered: usize,
     ) {
         let profile = self.profile;
-        let streak = self.streaks.entry((index, step.work.kind.clone())).or_insert((step.at, 0));
-        streak.1 += 1;
-        let (first, count) = *streak;
-        if !profile.work.is_noticed(count, step.at - first) {
+        let streak = self.extend_streak(copy, step, (index, Ending::Lease), lease.until);
+        let Streak { first, count, .. } = streak;
+        if !streak.is_noticed(&profile.work, step.at) {
             let longest_time = step.at - first + OUTPUT_LAG;
             self.has_borderline_lapse |= profile.work.is_noticed(count, longest_time);
             return;

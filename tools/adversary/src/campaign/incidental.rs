@@ -10,7 +10,7 @@ use super::parallel::in_parallel;
 use super::runner::Player;
 use super::scenarios::Scenario;
 use super::tally::{ROUNDS, Tally};
-use crate::{Finding, Hazard, Profile};
+use crate::{Finding, Form, Hazard, Profile};
 
 /// Findings of the same kind take the same place in the result.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +56,18 @@ impl<P: Player> Campaign<'_, P> {
                 let due = Vec::from_iter(due.map(|(hazard, _)| *hazard));
                 self.confirm(profile, tally, ROUNDS, |hazard| due.contains(&hazard));
             });
+        }
+        drop_further_work_within_lease(tallies);
+    }
+}
+
+/// Once work within a refused lease has recurred, the scenarios that have seen it once add nothing. They would seem to
+/// be in doubt about the worse form of its hazard.
+fn drop_further_work_within_lease(tallies: &mut [Tally]) {
+    let mut seen = tallies.iter().flat_map(|tally| tally.seen.values());
+    if seen.any(|(finding, count)| finding.form == Form::WithinLease && *count > 1) {
+        for tally in tallies {
+            tally.seen.retain(|_, (it, count)| it.form != Form::WithinLease || *count > 1);
         }
     }
 }

@@ -72,6 +72,8 @@ pub struct Options {
     pub service_time: Option<Micros>,
     /// The time limit of each run, which is extended for a service. It also limits the TTLs that scenarios wait for.
     pub timeout: Micros,
+    /// Whether the runs have a virtual clock, on which the load of the machine does not show.
+    pub has_virtual_time: bool,
     /// The limits that grow with the program's TTL.
     pub growing: Growing,
     /// What the user has put around the command.
@@ -117,7 +119,8 @@ pub fn test_if<P: Player>(
     let results = campaign.run(is_suitable);
     let grown_patience = Some(campaign.runner.patience()).filter(|it| *it > options.patience);
     let timeout = campaign.runner.timeout();
-    Ok(Results { grown_patience, timeout, runs: campaign.runner.finish()?, ..results })
+    let hindrances = runner::locked(&campaign.runner.hindrances).clone();
+    Ok(Results { grown_patience, timeout, hindrances, runs: campaign.runner.finish()?, ..results })
 }
 
 /// One test of one program, with all its runs.
@@ -242,6 +245,8 @@ impl<'a, P: Player> Campaign<'a, P> {
             service_time: self.options.service_time,
             work: self.options.work.as_deref(),
             patience: self.runner.patience(),
+            long_watch: self.runner.long_watch(),
+            has_virtual_time: self.options.has_virtual_time,
             servers: self.options.servers,
             has_copies: self.runner.has_copies(),
             harness: Some(&self.options.harness),

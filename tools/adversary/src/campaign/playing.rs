@@ -289,7 +289,7 @@ fn is_finished(scenario: &Scenario, tally: &Tally, round: usize, missed_plans: u
     } else if scenario.aims.is_empty() {
         !tally.is_spoilt() && (missed_plans == 0 || missed_plans >= scenario.plans.len())
     } else {
-        let has_shown_all = scenario.aims.iter().all(|(aim, _)| tally.seen.contains_key(aim));
+        let has_shown_all = scenario.aims.iter().all(|(aim, _)| tally.has_shown(*aim));
         let has_tried_all = missed_plans >= scenario.plans.len();
         has_shown_all || has_tried_all && tally.misses_because_of_program()
     };

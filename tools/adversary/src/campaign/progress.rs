@@ -10,6 +10,7 @@ use super::runner::{Player, Progress, locked};
 use super::scenarios::{Scenario, agenda};
 use super::tally::Tally;
 use super::{Campaign, Task};
+use crate::Form;
 use crate::log::Micros;
 use crate::profile::Exclusion;
 use crate::results::allowance::is_allowed;
@@ -114,7 +115,8 @@ impl<'a, P: Player> News<'a, P> {
             }
         }
         for (hazard, (finding, count)) in &tally.seen {
-            if *count > 1 && self.profile.locks[finding.lock].is_confirmed() {
+            let is_news = !matches!(finding.form, Form::Common | Form::WithinLease);
+            if *count > 1 && is_news && self.profile.locks[finding.lock].is_confirmed() {
                 let has_rival = rests_on_rival(&finding.plan, *hazard);
                 found.insert((*hazard, finding.lock, has_rival), finding.clone());
             }
@@ -164,7 +166,7 @@ mod tests {
             remedy: String::new(),
             severity: Severity::Error,
             is_allowed: false,
-            has_stored_key: false,
+            form: Form::Usual,
         };
         let mut late = Tally::default();
         late.seen.insert(Hazard::WorksAfterPause, (finding, 2));

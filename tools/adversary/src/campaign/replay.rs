@@ -116,10 +116,7 @@ impl<P: Player> Campaign<'_, P> {
     /// tokens.
     fn finish_replay(&self, play: &Play, hazard: Hazard, mut tally: Tally) -> Outcome {
         let needed = needed_hits(play);
-        while tally.replayed(hazard).is_none()
-            && tally.hits() < needed
-            && tally.runs() < needed + ROUNDS
-        {
+        while !tally.has_shown(hazard) && tally.hits() < needed && tally.runs() < needed + ROUNDS {
             self.repeat(play, 1, &mut tally);
         }
         if hazard == Hazard::FailsAfterWaiting && tally.replayed(hazard).is_some() {
@@ -130,7 +127,8 @@ impl<P: Player> Campaign<'_, P> {
                 .unwrap_or_else(|| Outcome::not_checked(reason, "fix that first"));
         }
         self.acquit_if_fenced(Fencing::Unknown, &play.profile, play.lock, &play.plan, &mut tally);
-        self.outcome_of_replay(play, hazard, &tally)
+        let outcome = self.outcome_of_replay(play, hazard, &tally);
+        Outcome { timeline: tally.timeline.map(Box::new), ..outcome }
     }
 
     /// What the runs of a saved plan say about its hazard. They say nothing if they rest on an imitated rival that,
@@ -142,10 +140,8 @@ impl<P: Player> Campaign<'_, P> {
         if is_rival_stale && rests_on_rival(&play.plan, hazard) {
             return stale_rival();
         }
-        if let Some(outcome) = tally.replayed(hazard) {
-            return outcome;
-        }
         let has_other_name = Hazard::WORK_AFTER_LOSS.contains(&hazard)
+            && !tally.has_shown(hazard)
             && tally.seen.contains_key(&Hazard::WorksAfterExpiry)
             && !self.options.allowed.iter().any(|it| it.hazard == Hazard::WorksAfterExpiry);
         if has_other_name {
@@ -153,6 +149,9 @@ impl<P: Player> Campaign<'_, P> {
                 "the plan shows works_after_expiry in its place",
                 "fix that first",
             );
+        }
+        if let Some(outcome) = tally.replayed(hazard) {
+            return outcome;
         }
         // Stalls may have left a late holder undecided, also under another name than the saved one.
         tally.undecided.values().next().cloned().unwrap_or_else(|| {
@@ -194,7 +193,11 @@ fn play_of(profile: &Profile, file: &PlanFile) -> Result<Play, Outcome> {
     {
         return Err(Outcome::without_copies(reason));
     }
-    Ok(Play { wanted: vec![file.hazard], ..Play::new(profile, lock, file.plan()) })
+    Ok(Play {
+        wanted: vec![file.hazard],
+        keeps_timeline: true,
+        ..Play::new(profile, lock, file.plan())
+    })
 }
 
 /// How many runs of a saved plan must hit before its hazard is clean. If jobs vary in length, a single run may disturb

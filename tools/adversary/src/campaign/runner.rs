@@ -1,8 +1,11 @@
 //! Runs the program many times at once, within limits.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
+
+use leasehold_virtual_time::Hindrance;
 
 use super::tally::ROUNDS;
 use crate::log::{End, Log, Micros};
@@ -62,6 +65,8 @@ pub(crate) struct Runner<'a, P: Player> {
     has_copies: AtomicBool,
     is_stopped: AtomicBool,
     runs: AtomicUsize,
+    /// What has kept the virtual clock of any run at its real speed.
+    pub(super) hindrances: Mutex<BTreeSet<Hindrance>>,
     error: Mutex<Option<P::Error>>,
 }
 
@@ -88,6 +93,7 @@ impl<'a, P: Player> Runner<'a, P> {
             harness,
             is_stopped: AtomicBool::new(false),
             runs: AtomicUsize::new(0),
+            hindrances: Mutex::default(),
             error: Mutex::new(None),
         }
     }
@@ -97,11 +103,18 @@ impl<'a, P: Player> Runner<'a, P> {
         self.ttl
             .get_or_init(|| limits::leading_ttl(profile.tested_locks().filter_map(|it| it.ttl)));
         profile.patience = self.patience();
+        profile.long_watch = self.long_watch();
     }
 
     pub(crate) fn patience(&self) -> Micros {
         let ttl = self.ttl.get().filter(|_| self.growing.patience);
         ttl.map_or(self.patience, |ttl| limits::patience(self.patience, *ttl))
+    }
+
+    /// See [`Profile::long_watch`]. A `--timeout` that the user has given must leave time for the rest of the run.
+    pub(crate) fn long_watch(&self) -> Option<Micros> {
+        let longest = if self.growing.timeout { Micros::MAX } else { self.timeout / 2 };
+        self.growing.patience.then(|| limits::LONG_WATCH.min(longest))
     }
 
     pub(crate) fn timeout(&self) -> Micros {
@@ -176,16 +189,18 @@ impl<'a, P: Player> Runner<'a, P> {
     }
 
     /// What the player needs for one run. A service runs for `--for` and may then have to wait for leases to expire, so
-    /// it gets that time and four TTLs on top of `--timeout`.
+    /// it gets that time and four TTLs on top of `--timeout`. The default of that also leaves time to watch a denied copy.
     fn order(&self, play: Option<&Play>) -> Order {
         let length = *locked(&self.length);
         let ttl = play.and_then(|play| play.target().ttl).unwrap_or(0);
         let service_time = length.map_or(0, |length| length + 4 * ttl.min(self.timeout()));
+        let denial = play.filter(|it| self.growing.timeout && it.watches_denial());
+        let watch = denial.map_or(0, |it| it.long_watch().unwrap_or(it.profile.patience));
         let has_own_instances = play.is_some_and(|play| play.profile.harness.has_own_instances());
         Order {
             play: play.cloned(),
             length,
-            timeout: self.timeout() + service_time,
+            timeout: self.timeout() + service_time + watch,
             timeout_grows: self.growing.timeout && self.ttl.get().is_none(),
             keeps_traffic: false,
             harness: self.harness.with_own_instances(has_own_instances),
@@ -209,6 +224,7 @@ impl<'a, P: Player> Runner<'a, P> {
             locked(&self.error).get_or_insert(error);
             interrupted
         });
+        locked(&self.hindrances).extend(log.hindrances.iter().cloned());
         self.is_stopped.fetch_or(log.end == End::Interrupted, Ordering::Relaxed);
         log
     }

@@ -76,6 +76,7 @@ impl StoredTest {
             pose: None,
             fails_fast: false,
             plays_all_holds: false,
+            has_virtual_time: false,
             growing: crate::Growing::default(),
             harness: Harness::default(),
             keys: value("--key").into_iter().collect(),
@@ -290,9 +291,18 @@ fn verdict_lines(results: &Results) -> Vec<String> {
 
 fn judged(profile: &Profile, run: StoredRun) -> ((Play, Judgement), Log) {
     let (play, log) = match run.play {
-        Some(StoredPlay { lock, plan, wanted, is_cell, longest_reply, .. }) => {
-            (Play { profile: profile.clone(), lock, plan, wanted, is_cell, longest_reply }, run.log)
-        }
+        Some(StoredPlay { lock, plan, wanted, is_cell, longest_reply, .. }) => (
+            Play {
+                profile: profile.clone(),
+                lock,
+                plan,
+                wanted,
+                is_cell,
+                longest_reply,
+                keeps_timeline: false,
+            },
+            run.log,
+        ),
         None => (Play::undisturbed(profile), with_roles(profile, &run.log)),
     };
     let mut judgement = judge(&play, &log);

@@ -10,7 +10,7 @@ use crate::oracles::judgement::{Judgement, judge};
 use crate::oracles::void::Void;
 use crate::profile::play::Play;
 use crate::results::{Finding, Outcome, Verdict};
-use crate::{Hazard, Log, Observed, Plan, Profile};
+use crate::{Form, Hazard, Log, Observed, Plan, Profile, Timeline};
 
 /// How often a scenario is played until it hits, and how often a finding gets to recur.
 pub(crate) const ROUNDS: usize = 4;
@@ -38,6 +38,8 @@ pub(crate) struct Tally {
     pub(crate) has_passed_rival: bool,
     /// What the program has done in the first run that has hit.
     pub(crate) observed: Option<Observed>,
+    /// The timeline of that run, if its play has asked for one.
+    pub(crate) timeline: Option<Timeline>,
 }
 
 impl Tally {
@@ -50,6 +52,7 @@ impl Tally {
         self.has_passed_rival |= judgement.has_passed_rival;
         let has_hit = judgement.void.is_none();
         self.observed = self.observed.take().or(judgement.observed.filter(|_| has_hit));
+        self.timeline = self.timeline.take().or(judgement.timeline.filter(|_| has_hit));
         let caveats = if has_hit { &mut self.caveats } else { &mut self.caveats_of_void_runs };
         for (hazard, caveat) in judgement.caveats {
             // Verdicts are ordered from the worst to the best.
@@ -64,18 +67,25 @@ impl Tally {
 
     /// Counts a finding of a run with this plan. It confirms the first finding of its hazard only if both have the same
     /// plan, because that plan is saved for replays. Two names for one defect count as the first, since chance decides
-    /// which one an expired lease gets. A finding that the user has not allowed replaces one that is allowed.
+    /// which one an expired lease gets. A finding that the user has not allowed replaces one that is allowed, and
+    /// work beyond its lease replaces work within it.
     fn count_finding(&mut self, plan: &Plan, hazard: Hazard, finding: Finding) {
         if self.dismissed.iter().any(|dismissed| dismissed.is_like(hazard)) {
             return;
         }
         let hazard = self.seen.keys().copied().find(|it| it.is_like(hazard)).unwrap_or(hazard);
-        let is_allowed = finding.is_allowed;
-        if !is_allowed && self.seen.get(&hazard).is_some_and(|(first, _)| first.is_allowed) {
+        let mildness = |it: &Finding| (it.is_allowed, it.form == Form::WithinLease);
+        let own = mildness(&finding);
+        if self.seen.get(&hazard).is_some_and(|(first, _)| mildness(first) > own) {
             self.seen.remove(&hazard);
         }
         let (first, count) = self.seen.entry(hazard).or_insert((finding, 0));
-        *count += usize::from(first.plan == *plan && first.is_allowed == is_allowed);
+        *count += usize::from(first.plan == *plan && mildness(first) == own);
+    }
+
+    /// Whether a run has shown this hazard, and no further run can show a worse form of it.
+    pub(super) fn has_shown(&self, hazard: Hazard) -> bool {
+        self.seen.iter().any(|(seen, (it, _))| seen.is_like(hazard) && it.form != Form::WithinLease)
     }
 
     /// Takes a finding back for good, also if its plan is played again to confirm another.
@@ -311,7 +321,6 @@ mod tests {
     use leasehold_history::Severity;
 
     use super::*;
-    use crate::Timeline;
 
     #[test]
     fn an_acquitted_finding_does_not_return_when_its_plan_is_played_again() {
@@ -325,7 +334,7 @@ mod tests {
             remedy: String::new(),
             severity: Severity::Error,
             is_allowed: false,
-            has_stored_key: false,
+            form: Form::Usual,
         };
         let mut tally = Tally::default();
         tally.count_finding(&plan, hazard, finding.clone());

@@ -104,6 +104,7 @@ fn options() -> Options {
         pose: None,
         fails_fast: false,
         plays_all_holds: false,
+        has_virtual_time: false,
         growing: crate::Growing::default(),
         harness: Harness::default(),
         keys: Vec::new(),

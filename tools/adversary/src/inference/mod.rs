@@ -40,6 +40,8 @@ pub(crate) struct Hints<'a> {
     /// The expression for lines of work.
     pub(crate) work: Option<&'a str>,
     pub(crate) patience: Micros,
+    pub(crate) long_watch: Option<Micros>,
+    pub(crate) has_virtual_time: bool,
     pub(crate) servers: usize,
     /// Whether two copies can put a guess to the test: that lines after the release are work.
     pub(crate) has_copies: bool,
@@ -79,6 +81,7 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
         scripts: logs.iter().flat_map(|log| log.scripts.iter().cloned()).collect(),
         duration: logs.iter().map(Log::cut).max().unwrap_or(0),
         patience: hints.patience,
+        long_watch: hints.long_watch,
         servers: hints.servers,
         lead: logs
             .iter()

@@ -155,6 +155,8 @@ fn find_with(
     work.names_keys = profile.locks.iter().any(|lock| lock.is_concurrent)
         && !kinds.is_empty()
         && kinds.values().all(|kind| !kind.is_anonymous);
+    let gaps = kinds.values().flat_map(|kind| &kind.gaps);
+    work.longest_step = gaps.max().copied().filter(|_| hints.has_virtual_time);
     work.gap = kinds.into_values().filter_map(|kind| median(kind.gaps)).min().unwrap_or(0);
     if work.trails {
         work.trailing_lines = trailing_lines(&work, runs);

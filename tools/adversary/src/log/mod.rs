@@ -81,6 +81,9 @@ pub struct Log {
     /// What has gone wrong with the user's commands, in a run in which each copy has an instance of its own.
     #[serde(default)]
     pub failure_of_instances: Option<String>,
+    /// What has kept a virtual clock at its real speed.
+    #[serde(default)]
+    pub hindrances: Vec<leasehold_virtual_time::Hindrance>,
 }
 
 /// An event, with its time and its copy.

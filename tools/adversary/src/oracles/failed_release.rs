@@ -8,7 +8,7 @@ use super::requirements::{Aim, Program};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::log::{End, Events, Log};
-use crate::{Fault, Hazard, Role};
+use crate::{Fault, Form, Hazard, Role};
 
 pub(super) struct FailedRelease;
 
@@ -34,7 +34,8 @@ fn violation(log: &Log) -> Option<Violation> {
     let End::Exited(Some(code @ 1..)) = log.end else { return None };
     let text =
         format!("its work was done and its release had run, but it ended with exit code {code}");
-    Some(Violation::new(Hazard::ReleaseFailsJob, log.until, log.fired(0)?.1, text))
+    let violation = Violation::new(Hazard::ReleaseFailsJob, log.until, log.fired(0)?.1, text);
+    Some(Violation { form: Form::Common, ..violation })
 }
 
 #[cfg(test)]

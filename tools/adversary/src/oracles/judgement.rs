@@ -10,11 +10,11 @@ use super::{Basis, ORACLES, Violation, oracle_of, stalls};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
 use crate::analysis::interleaving::Interleaving;
-use crate::analysis::timeline::timeline;
+use crate::analysis::timeline::{timeline, whole_timeline};
 use crate::log::{Effect, End, Events, Log, Micros};
 use crate::profile::play::Play;
 use crate::results::{Finding, Outcome, Verdict};
-use crate::{Fault, Hazard, Observed};
+use crate::{Fault, Hazard, Observed, Timeline};
 
 /// The hazards that cost only time, and that nearly any program has after some fault. A cell reports them only if it aims
 /// at them.
@@ -48,6 +48,8 @@ pub(crate) struct Judgement {
     pub(crate) shorter_delay: Option<Micros>,
     /// What a single copy has done around its fault, if the run counts.
     pub(crate) observed: Option<Observed>,
+    /// The whole run, if its play asks for that.
+    pub(crate) timeline: Option<Timeline>,
 }
 
 /// Judges a run that has ended: whether it counts, which violations it proves, and which caveats apply to the hazards
@@ -65,6 +67,7 @@ pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
         findings: Vec::new(),
         shorter_delay: shorter_delay(&run),
         observed: run.alone().filter(|_| void.is_none()).and_then(|_| Observed::new(&run)),
+        timeline: play.keeps_timeline.then(|| whole_timeline(&run)),
         has_overlap: run.overlaps.first.is_some(),
         // The rival of `busy` leaves after one request, so the program rightly gets the lock afterwards.
         has_passed_rival: run.alone().is_some_and(has_passed_rival) && !play.plan.has(Fault::Busy),
@@ -173,8 +176,7 @@ impl Judgement {
     /// the user has not allowed replaces one that is allowed, so that an allowance at one lock cannot hide another.
     /// A finding at a key that may be a queue's own is only a warning.
     fn add_finding(&mut self, run: &Run<'_>, violation: Violation, lock: usize, is_allowed: bool) {
-        let Violation { hazard, at, key, text, mut remedy, mut severity, has_stored_key, .. } =
-            violation;
+        let Violation { hazard, at, key, text, mut remedy, mut severity, form, .. } = violation;
         if !hazard.is_users_check() && run.profile.locks[lock].may_be_foreign(&run.profile.harness)
         {
             if severity == Severity::Error {
@@ -198,7 +200,7 @@ impl Judgement {
                 remedy,
                 severity,
                 is_allowed,
-                has_stored_key,
+                form,
             };
             self.findings.push((hazard, finding));
         }

@@ -14,7 +14,7 @@ use crate::analysis::activity::LockRequest;
 use crate::guesses::thresholds::IDLE_KEY;
 use crate::log::{Effect, End, Micros, NEVER, Request, tokens};
 use crate::profile::Profile;
-use crate::{Fault, Hazard};
+use crate::{Fault, Form, Hazard};
 
 pub(super) struct LostGrant;
 
@@ -30,7 +30,7 @@ impl Oracle for LostGrant {
 
     /// Reports an attempt that has stored its key, but whose reply the program never got, if that key then blocks the
     /// lock unused. It counts only after the fault that loses a reply. Other faults, such as a kill, also leave a grant
-    /// unheard, but may give the program no chance to clean up.
+    /// unheard, but may give the program no chance to clean up. That is common, unless the key has no TTL.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let Some(copy) = run.alone() else { return Vec::new() };
         let follows_loss = |found: &Violation| {
@@ -44,7 +44,11 @@ impl Oracle for LostGrant {
         grants.sort_by_key(|(_, next)| next.entry);
         let first =
             grants.into_iter().find_map(|(grant, next)| violation(run.profile, grant, &next));
-        Vec::from_iter(first.filter(follows_loss))
+        let with_form = |found: Violation| {
+            let expires = copy.ledger.key_without_ttl() != Some(&found.key);
+            Violation { form: if expires { Form::Common } else { Form::Usual }, ..found }
+        };
+        Vec::from_iter(first.filter(follows_loss).map(with_form))
     }
 }
 

@@ -54,7 +54,7 @@ use crate::analysis::Run;
 use crate::analysis::activity::LockRequest;
 use crate::analysis::interleaving::Interleaving;
 use crate::log::{Key, Micros};
-use crate::results::Outcome;
+use crate::results::{Form, Outcome};
 use requirements::{Aim, Program, checkable};
 
 /// If two oracles report the same hazard in a run, the violation of the earlier one is shown.
@@ -146,7 +146,7 @@ pub(crate) struct Violation {
     remedy: String,
     severity: Severity,
     pub(crate) basis: Basis,
-    has_stored_key: bool,
+    form: Form,
 }
 
 /// What a violation rests on, which decides in which runs it counts.
@@ -179,7 +179,7 @@ impl Violation {
             remedy: hazard.remedy(),
             severity: hazard.severity(),
             basis: Basis::Plan,
-            has_stored_key: false,
+            form: Form::Usual,
         }
     }
 

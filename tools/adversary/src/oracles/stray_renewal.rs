@@ -18,7 +18,7 @@ use crate::log::{Effect, Entry, Events, Log, Micros, NEVER, Request};
 use crate::profile::Profile;
 use crate::profile::work::Recogniser;
 use crate::results::Outcome;
-use crate::{Fault, Hazard, Role};
+use crate::{Fault, Form, Hazard, Role};
 
 pub(super) struct StrayRenewal;
 
@@ -38,8 +38,9 @@ impl Oracle for StrayRenewal {
         let Some(copy) = run.alone() else { return Vec::new() };
         let harm = prompt_harm(run.profile, copy).or_else(|| late_complaint(run, copy));
         // In the table of faults, a complaint may be about the cell's own fault.
-        let harm = harm
-            .filter(|it| it.has_stored_key || !run.play.is_cell || run.play.plan.has(Fault::Hold));
+        let harm = harm.filter(|it| {
+            it.form == Form::StoresKey || !run.play.is_cell || run.play.plan.has(Fault::Hold)
+        });
         Vec::from_iter(harm.map(|found| with_early_release(run.profile, copy, found)))
     }
 
@@ -111,7 +112,7 @@ fn prompt_harm(profile: &Profile, copy: &Activity<'_>) -> Option<Violation> {
             if stray.request.effect() == Effect::Added {
                 let text = "a renewal stored the key again after the release";
                 return Some(Violation {
-                    has_stored_key: true,
+                    form: Form::StoresKey,
                     ..found(at, &stray.request.key, text)?
                 });
             }

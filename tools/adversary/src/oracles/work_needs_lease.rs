@@ -1,15 +1,16 @@
 //! Each step of work needs a lease that a majority has granted, and that has not ended.
 //!
 //! - **Violated** if a job begins without a lease, or goes on for several steps after it (see [`Lapse`]). The last
-//!   fault, and what the program has sent since, give the hazard its name.
+//!   fault, and what the program has sent since, give the hazard its name. Work that goes on after a refused renewal is
+//!   a warning even within its lease.
 //! - **Held** if the fault of a hazard has taken the lease, and the steps have stopped. A copy that never got the
 //!   lease needs no steps: it must show nothing of its locked section, and that must show something.
 //! - **Unknown** if no work shows, if lines come that may be work, or if the work outlasts its lease anyway.
 
 use std::collections::BTreeSet;
 
-use leasehold_history::Lateness;
 use leasehold_history::words::duration;
+use leasehold_history::{Lateness, Severity};
 
 use super::availability::hazard_of_one_node;
 use super::expired_lease::lateness;
@@ -22,13 +23,16 @@ use crate::analysis::activity::Activity;
 use crate::analysis::unprotected::{Lapse, Unprotected};
 use crate::guesses::thresholds::{RENEWAL_ROUND, TIGHT_RENEWAL};
 use crate::log::quoting::shortened;
-use crate::log::{Effect, End, Events};
+use crate::log::{Effect, End, Events, rounded};
 use crate::profile::work::quoted_line;
-use crate::results::Outcome;
+use crate::results::{Form, Outcome};
 use crate::{Fault, Hazard, Role, Step};
 
 const STOP_FIRST: &str =
     "After a failed renewal, end the work first, and release the lock only then.";
+
+const STOP_AT_REFUSAL: &str = "Stop the work as soon as a renewal is refused. Another holder may already have \
+                               the lock, long before your deadline.";
 
 pub(super) struct WorkNeedsLease;
 
@@ -85,7 +89,8 @@ impl Oracle for WorkNeedsLease {
             Some(Violation::new(hazard, work.at, &work.key, &work.text).advising(remedy).on(basis))
         };
         if let Some(copy) = run.alone() {
-            return copy.unprotected.iter().filter_map(|work| violation(copy, work)).collect();
+            let late = copy.unprotected.iter().filter_map(|work| violation(copy, work));
+            return late.chain(within_refused_lease(run, copy)).collect();
         }
         run.copies.iter().filter_map(|copy| violation(copy, beside_others(run, copy)?)).collect()
     }
@@ -133,11 +138,30 @@ impl Oracle for WorkNeedsLease {
         }
         // A service keeps running whether it has given up or not.
         let what = if run.profile.is_service() { "worked without" } else { "given up on" };
-        let patience = duration(run.profile.patience);
+        let (watched, is_cut_short) = match run.play.long_watch().zip(run.log.fired(0)) {
+            Some((watch, (denied, _))) if run.log.until - denied < watch => {
+                (rounded(run.log.until - denied), true)
+            }
+            Some((watch, _)) => (watch, false),
+            None => (run.profile.patience, false),
+        };
+        let why = if is_cut_short { ", and a longer watch would take real time" } else { "" };
         Some(format!(
-            "it had not {what} the lock after {patience}; if it does later, raise --patience"
+            "it had not {what} the lock after {}{why}; if it does later, raise --patience",
+            duration(watched)
         ))
     }
+}
+
+/// Reports work that has gone on after a refused renewal, but not beyond the old deadline. Only a run that has ended
+/// tells that, so this ends no run early.
+fn within_refused_lease(run: &Run<'_>, copy: &Activity<'_>) -> Option<Violation> {
+    let work = copy.after_refusal.as_ref().filter(|_| run.log.end != End::Running)?;
+    run.last_fault(copy, work.at)?;
+    let violation =
+        Violation::new(Hazard::WorksAfterRefusedRenewal, work.at, &work.key, &work.text);
+    let violation = Violation { severity: Severity::Warning, form: Form::WithinLease, ..violation };
+    Some(violation.advising(Some(STOP_AT_REFUSAL.to_owned())).on(Basis::Work))
 }
 
 /// If work has outlasted a lease without any fault, although its lock is renewed: what has happened to the renewals.
@@ -358,6 +382,36 @@ mod tests {
                 "may be work",
             );
         }
+    }
+
+    #[test]
+    fn virtual_time_allows_only_the_step_in_flight() {
+        let mut case = Case::new(Hazard::WorksAfterExpiry);
+        let until_expiry = "0 acquire, 100..2000 work, 550 partition renew#1";
+        case.held(&format!("{until_expiry}, 2100..2200 work"));
+        case.profile.work.longest_step = Some(100 * MS);
+        case.violated(&format!("{until_expiry}, 2100..2200 work"), "2 steps");
+        case.held(&format!("{until_expiry}, 2100 work"));
+        case.held(&format!("{until_expiry}, 2100 work, 2101 work"));
+        // A step that was held up has its whole time afterwards.
+        let held_up = "0 acquire, 100..500 work, 550 partition renew#1";
+        case.held(&format!("{held_up}, 2500..2600 work"));
+        case.violated(&format!("{held_up}, 2500..2700 work"), "3 steps");
+    }
+
+    #[test]
+    fn work_after_a_refusal_is_a_warning_until_it_outlasts_the_old_deadline() {
+        let case = Case::new(Hazard::WorksAfterRefusedRenewal);
+        for loss in ["steal", "amnesia"] {
+            let refused = format!("0 acquire, 100..500 work, 550 {loss} renew#1, 550 renew");
+            case.held(&format!("{refused}, 600..700 work"));
+            case.violated(&format!("{refused}, 600..1900 work"), "after the refusal");
+            case.violated(&format!("{refused}, 600..2900 work"), "after the lease had ended");
+        }
+        let work = "0 acquire, 100..1900 work";
+        case.held(&format!("{work}, 550 amnesia renew#1, 550 renew, 560 acquire"));
+        case.held(&format!("{work}, 550 steal renew#1, 550 renew abandoned"));
+        case.held(&format!("{work}, 550 steal renew#1, 550 renew noscript"));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::log::Micros;
 use crate::profile::{Lock, Profile};
-use crate::{Hazard, Plan};
+use crate::{Fault, Hazard, Plan, Role, Step};
 
 /// A run with faults, or with several copies.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -21,6 +21,9 @@ pub struct Play {
     /// How long `just_in_time` may delay a reply, once an earlier run has shown that the program gives up.
     #[serde(default)]
     pub(crate) longest_reply: Option<Micros>,
+    /// Whether the run gets a timeline even if it has no finding.
+    #[serde(default)]
+    pub(crate) keeps_timeline: bool,
 }
 
 impl Play {
@@ -29,7 +32,15 @@ impl Play {
         let mut profile = profile.clone();
         let are_own = plan.schedule.as_ref().is_some_and(|it| it.has_own_instances);
         profile.harness = profile.harness.with_own_instances(are_own);
-        Play { profile, lock, plan, wanted: Vec::new(), is_cell: false, longest_reply: None }
+        Play {
+            profile,
+            lock,
+            plan,
+            wanted: Vec::new(),
+            is_cell: false,
+            longest_reply: None,
+            keeps_timeline: false,
+        }
     }
 
     /// The lock under test.
@@ -58,6 +69,18 @@ impl Play {
     /// Whether the run says nothing about work without a lease, and is judged only for the hazards that it aims at.
     pub(crate) fn tests_only_recovery(&self) -> bool {
         self.tests_recovery() && !self.is_cell
+    }
+
+    /// Whether the run is to show what a single copy does if all servers deny it the lock for good.
+    pub(crate) fn watches_denial(&self) -> bool {
+        let is_denial = self.plan.steps == [Step::first(Fault::Steal, Role::Acquire)];
+        is_denial && self.plan.others == 0 && self.wanted.contains(&Hazard::WorksAfterDenial)
+    }
+
+    /// For how long this run watches its denied copy, if that is longer than the patience.
+    pub(crate) fn long_watch(&self) -> Option<Micros> {
+        let Profile { long_watch, patience, ignores_work, .. } = self.profile;
+        long_watch.filter(|time| *time > patience && !ignores_work && self.watches_denial())
     }
 
     pub(crate) fn undisturbed(profile: &Profile) -> Play {

@@ -6,7 +6,7 @@ use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use crate::guesses::template::{is_clock, is_in_id, mask, matches, runs, template, units, words};
-use crate::guesses::thresholds::{BEAT, GRACE, STEPS};
+use crate::guesses::thresholds::{BEAT, GRACE, OUTPUT_LAG, STEPS};
 use crate::log::quoting::{masked, shortened};
 use crate::log::{Event, Micros};
 
@@ -52,6 +52,9 @@ pub struct Work {
     /// The usual time between two steps, for the slowest kind of line of a leader, which may come from a thread of its
     /// own. Otherwise 0.
     pub(crate) slowest_gap: Micros,
+    /// In virtual time: the longest time between two steps of a kind. In real time, the machine decides that.
+    #[serde(default)]
+    pub(crate) longest_step: Option<Micros>,
     /// The most leases that were held at once. Each may have a step in flight.
     pub(crate) workers: usize,
     /// The usual time between two beats of the slowest kind.
@@ -143,6 +146,12 @@ impl Work {
     /// Whether so many steps without a lease, over this time, are more than those in flight.
     pub(crate) fn is_noticed(&self, steps: usize, time: Micros) -> bool {
         steps >= self.steps_to_notice() && time > GRACE
+    }
+
+    /// Whether so many late steps have gone on for longer than a step that has begun in time can. Each worker may have
+    /// one of those. Only virtual time can tell.
+    pub(crate) fn outlasts_a_step(&self, steps: usize, time: Micros) -> bool {
+        steps > self.workers.max(1) && self.longest_step.is_some_and(|it| time > it + OUTPUT_LAG)
     }
 
     pub(crate) fn steps_to_notice(&self) -> usize {

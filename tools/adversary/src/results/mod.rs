@@ -58,8 +58,21 @@ pub struct Finding {
     pub severity: Severity,
     /// Whether the user accepts the hazard at the lock where it was seen, though not at all locks.
     pub is_allowed: bool,
-    /// Whether it is the worse form of [`Hazard::RenewalAfterOwnRelease`], in which the renewal stores the key again.
-    pub has_stored_key: bool,
+    /// Which kind of its hazard it is.
+    pub form: Form,
+}
+
+/// What sets a finding apart from others of its hazard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    /// Nothing does.
+    Usual,
+    /// The worse form of [`Hazard::RenewalAfterOwnRelease`], in which the renewal stores the key again.
+    StoresKey,
+    /// The milder form of [`Hazard::WorksAfterRefusedRenewal`], in which the work stops by the old deadline.
+    WithinLease,
+    /// Nearly every correct program has it, and it costs at most one TTL or one exit code.
+    Common,
 }
 
 /// A verdict with its grounds.
@@ -82,6 +95,8 @@ pub struct Outcome {
     pub is_in_doubt: bool,
     /// The evidence, if the hazard was seen even once.
     pub finding: Option<Box<Finding>>,
+    /// What has happened in a replay that has not shown its hazard.
+    pub timeline: Option<Box<Timeline>>,
 }
 
 impl Outcome {
@@ -95,6 +110,7 @@ impl Outcome {
             is_for_other_test: false,
             is_in_doubt: false,
             finding: None,
+            timeline: None,
         }
     }
 
@@ -133,6 +149,11 @@ impl Outcome {
         Outcome { finding: Some(Box::new(finding)), ..outcome }
     }
 
+    /// Whether it has a finding of this form.
+    pub fn has_form(&self, form: Form) -> bool {
+        self.finding.as_ref().is_some_and(|found| found.form == form)
+    }
+
     /// The one that says more. If the other is a gap too, it must still fail a test that requires the hazard.
     fn join(self, other: Outcome) -> Outcome {
         let (mut kept, dropped) =
@@ -143,21 +164,25 @@ impl Outcome {
         kept
     }
 
-    /// Of two equal verdicts, that with an error, with the likelier or shorter plan, or with a remark, says more.
+    /// Of two equal verdicts, that with an error, with the likelier or shorter plan, or with a remark, says more. Work
+    /// within its lease must not hide that the worse form is inconclusive or in doubt.
     fn rank(&self) -> impl Ord + use<> {
-        let plan = self.finding.as_ref().map(|found| {
+        let is_mild = self.verdict == Verdict::Found && self.has_form(Form::WithinLease);
+        let plan = self.finding.as_ref().filter(|_| !is_mild).map(|found| {
             (
                 found.severity != Severity::Error,
+                found.form == Form::Common,
                 found.plan.trigger().0,
                 found.plan.steps.len(),
                 found.plan.schedule.is_none(),
             )
         });
         (
-            self.verdict,
+            if is_mild { Verdict::NotChecked } else { self.verdict },
             plan.is_none(),
             plan,
             !self.is_in_doubt,
+            !is_mild,
             self.is_out_of_reach,
             self.reason.is_empty(),
         )
@@ -315,6 +340,8 @@ pub struct Results {
     pub runs: usize,
     /// The patience of the test, if that has [grown](crate::Growing).
     pub grown_patience: Option<crate::Micros>,
+    /// What has kept a virtual clock at its real speed.
+    pub hindrances: BTreeSet<leasehold_virtual_time::Hindrance>,
     /// The time limit of its runs.
     pub timeout: crate::Micros,
     /// Whether the user has ended the test.
@@ -325,6 +352,13 @@ impl Results {
     /// The lock that a finding is about. The user's checks concern the whole program.
     pub fn lock_of(&self, hazard: Hazard, finding: &Finding) -> Option<&Lock> {
         self.profile.locks.get(finding.lock).filter(|_| !hazard.is_users_check())
+    }
+
+    /// The patience that the replay of a finding needs, if that is more than in real time.
+    pub fn patience_for(&self, finding: &Finding) -> Option<Micros> {
+        let took = finding.timeline.moments.last().map_or(0, |moment| moment.at);
+        let watch = finding.play.as_ref().and_then(|play| play.long_watch());
+        watch.filter(|_| took > self.profile.patience).or(self.grown_patience)
     }
 
     /// Keeps the outcome that says most about a hazard.

@@ -40,6 +40,8 @@ pub(super) struct Driver {
     /// How many commands are being taken back for that.
     pub(super) recalls: Cell<usize>,
     pub(super) began: Cell<Instant>,
+    /// How far a virtual clock had jumped by then.
+    pub(super) skipped_before: Cell<Duration>,
     pub(super) nodes: Rc<Vec<Node>>,
     /// The database and the name of each key of a logged call.
     pub(super) keys: RefCell<BTreeMap<Key, (u32, Vec<u8>)>>,
@@ -66,6 +68,7 @@ impl Driver {
             suspensions: (0..workers).map(|_| watch::Sender::new(false)).collect(),
             recalls: Cell::new(0),
             began: Cell::new(leasehold_rig::now().into()),
+            skipped_before: Cell::default(),
             nodes: Rc::new(nodes),
             keys: RefCell::default(),
             parking: RefCell::default(),
@@ -121,6 +124,8 @@ impl Driver {
     ) -> T {
         let run = &mut *self.run.borrow_mut();
         run.log.until = self.now();
+        run.skipped =
+            (leasehold_virtual_time::skipped() - self.skipped_before.get()).as_micros() as Micros;
         let before = (run.log.entries.len(), run.deadline.get());
         let result = change(&mut **self.scheduler.borrow_mut(), run);
         if before != (run.log.entries.len(), run.deadline.get()) {

@@ -1,6 +1,7 @@
 //! Private servers behind a proxy for each copy. It asks the scheduler and writes the log, and is the only part with I/O.
 
 mod backend;
+mod clocks;
 mod cron;
 mod driver;
 mod handle;
@@ -86,10 +87,11 @@ impl Runtime {
         let mut nodes = Vec::new();
         let idles = cron::may_idle(order);
         for _ in 0..servers.count {
-            let server = Server::start_executable(
-                &servers.executable,
-                if idles { &cron::IDLE } else { &[] },
-            )?;
+            let settings: &[&str] = if idles { &cron::IDLE } else { &[] };
+            // Valkey adds the CPU's counter to its last reading of the clock.
+            let server = leasehold_virtual_time::with_virtual_counter(|| {
+                Server::start_executable(&servers.executable, settings)
+            })?;
             let admin = Upstream::open(&server.socket()).await.map_err(system)?;
             nodes.push(Node { server, admin: Mutex::new(admin), idles: Cell::new(idles) });
         }
@@ -193,6 +195,7 @@ impl Runtime {
         driver.scheduler.replace(order.scheduler());
         driver.controls.replace(controls);
         driver.began.set(leasehold_rig::now().into());
+        driver.skipped_before.set(leasehold_virtual_time::skipped());
         let epoch = wall_clock();
         driver.update(|scheduler, run| scheduler.start(run));
         let mut handles = Vec::new();
@@ -277,6 +280,7 @@ impl Runtime {
             has_expired_keys,
             standstill,
             are_keys_permanent,
+            hindrances: leasehold_virtual_time::hindrances(),
             has_waited_for_replicas: proxy.stand_in.has_confirmed.get(),
             ..history.unwrap_or_default()
         }

@@ -116,6 +116,8 @@ pub(crate) struct RunState {
     pub(crate) deadline: Cell<Micros>,
     /// Whether the scheduler needs the next tick in any case, as while it measures a silence.
     pub(crate) needs_tick: Cell<bool>,
+    /// How much of the run a virtual clock has jumped over.
+    pub(crate) skipped: Micros,
 }
 
 impl RunState {
@@ -129,6 +131,7 @@ impl RunState {
             locks,
             deadline: Cell::new(NEVER),
             needs_tick: Cell::new(false),
+            skipped: 0,
         }
     }
 

@@ -68,6 +68,7 @@ fn played(
         pose: None,
         fails_fast: false,
         plays_all_holds: false,
+        has_virtual_time: false,
         growing: Default::default(),
     };
     linked::test(program, &options).unwrap()

@@ -91,6 +91,7 @@ impl Program {
             pose: None,
             fails_fast: false,
             plays_all_holds: false,
+            has_virtual_time: false,
             growing: crate::Growing::default(),
         };
         Program {

@@ -1,7 +1,9 @@
-//! Measures `test` on mistakes that nobody has chosen: each [`Mutant`] of the simulated job. Two laws must hold:
+//! Measures `test` on mistakes that nobody has chosen: each [`Mutant`] of the simulated job. Three laws must hold:
 //!
-//! 1. A mutant that random faults make fail does not pass, unless its overlap is too short to be seen.
+//! 1. A mutant that random faults make fail does not pass, unless its overlap is too short to be seen. In virtual time,
+//!    only a single step is.
 //! 2. Each finding has really happened in its run.
+//! 3. No verdict depends on the order in which a program lists its servers.
 //!
 //! With `TEST_SIZE=large`, `MUTANTS=TEXT` runs only the cases whose lines begin with this expression, and shows
 //! the runs of a single one.
@@ -13,7 +15,7 @@ use regex::Regex;
 
 use super::Program;
 use super::caller::Caller;
-use super::decisions::{Check, Decision, Mutant, Place};
+use super::decisions::{Call, Check, Decision, Mutant, Place, Quorum};
 use super::job::Job;
 use super::machine::Load;
 use super::random_faults::{COPIES, RandomFaults};
@@ -27,6 +29,8 @@ use crate::{Conclusion, Harness, Hazard, Headline, Order, Plan, Play, Policy, Pr
 
 /// The manual promises to see late work that lasts for about half a second. That is so many steps of this job.
 const VISIBLE_STEPS: usize = 6;
+/// In virtual time, only the step in flight is excused.
+const VISIBLE_STEPS_IN_VIRTUAL_TIME: usize = 2;
 /// So many runs with one random fault, and as many with three, decide whether a mutant is faulty.
 const SEEDS: u64 = 150;
 
@@ -55,15 +59,21 @@ enum Judged {
 struct Case {
     mutant: Mutant,
     servers: usize,
+    has_virtual_time: bool,
 }
 
 impl Case {
+    fn new(mutant: Mutant, servers: usize) -> Case {
+        Case { mutant, servers, has_virtual_time: false }
+    }
+
     /// Counting is tested on three servers. So is all else, unless it is limited to a part of the program.
     fn all() -> Vec<Case> {
         let cases = Mutant::all()
             .into_iter()
-            .flat_map(|mutant| [1, 3].map(|servers| Case { mutant, servers }));
-        let is_needed = |Case { mutant, servers }: &Case| match servers {
+            .flat_map(|mutant| [1, 3].map(|servers| Case::new(mutant, servers)))
+            .flat_map(|case| [case, Case { has_virtual_time: true, ..case }]);
+        let is_needed = |Case { mutant, servers, .. }: &Case| match servers {
             1 => !mutant.needs_majority(),
             _ => mutant.needs_majority() || mutant.place == Place::Everywhere,
         };
@@ -71,7 +81,8 @@ impl Case {
     }
 
     fn name(&self) -> String {
-        format!("{} {:?} {:?}", self.servers, self.mutant.place, self.mutant.decision)
+        let clock = if self.has_virtual_time { "virtual" } else { "real" };
+        format!("{clock} {} {:?} {:?}", self.servers, self.mutant.place, self.mutant.decision)
     }
 
     /// Each phase lasts for twice the TTL, as the manual asks.
@@ -87,6 +98,7 @@ impl Case {
 
     fn program(&self) -> Program {
         Program::of_job(self.job(), self.servers, Load { jitter: MS, ..Load::default() })
+            .with(|program| program.options.has_virtual_time = self.has_virtual_time)
     }
 
     fn harm(&self, seeds: u64) -> Harm {
@@ -103,6 +115,8 @@ impl Case {
             pose: None,
         };
         let time = (self.mutant.jobs() * self.job().steps) as Micros * self.job().pace;
+        let visible =
+            if self.has_virtual_time { VISIBLE_STEPS_IN_VIRTUAL_TIME } else { VISIBLE_STEPS };
         let mut worst = Harm::NoneFound;
         for (count, seed) in
             [1, 3].into_iter().flat_map(|count| (0..seeds).map(move |seed| (count, seed)))
@@ -110,7 +124,7 @@ impl Case {
             let faults = RandomFaults::new(seed, count, self.servers, time);
             let (_, truth) = World::play(&program, &order, Box::new(faults), seed as usize);
             let harm = match truth.overlap() {
-                VISIBLE_STEPS.. => Harm::Overlap,
+                steps if steps >= visible => Harm::Overlap,
                 _ if truth.facts.contains(&Fact::Stuck) => Harm::Stuck,
                 0 => Harm::NoneFound,
                 _ => Harm::ShortOverlap,
@@ -217,10 +231,9 @@ fn the_unchanged_job_survives_the_random_faults_and_passes() {
     let all = places.into_iter().flat_map(|place| [(place, 1), (place, 3)]);
     let seeds = sized(SEEDS / 5, SEEDS);
     for (place, servers) in all.take(sized(1, usize::MAX)) {
-        let case = Case {
-            mutant: Mutant { decision: Decision::Checks(Check::DeadlineAndRefusal), place },
-            servers,
-        };
+        let decision = Decision::Checks(Check::DeadlineAndRefusal);
+        let case =
+            Case { has_virtual_time: true, ..Case::new(Mutant { decision, place }, servers) };
         assert_eq!(case.harm(seeds), Harm::NoneFound, "{}", case.name());
         assert_eq!(case.test(false), (Judged::Passes, Vec::new()), "{}", case.name());
     }
@@ -229,13 +242,31 @@ fn the_unchanged_job_survives_the_random_faults_and_passes() {
 #[test]
 #[ignore = "slow"]
 fn no_faulty_mutant_passes_and_none_is_falsely_accused() {
-    // Each needs another part of the table: a lasting error, a majority, the next lease, and a later row.
+    // Each needs another part of the table: a lasting error, a majority, the next lease, a later lease, and a late renewal.
     let sample = [
-        "1 Everywhere After(Renew, Error, Trusts)",
-        "3 Everywhere Counts(Renew, Lost, Abstains)",
-        "1 Everywhere After(Renew, Error, QuitsForGood)",
-        "1 LaterLease After(Acquire, Error, Trusts)",
+        "real 1 Everywhere After(Renew, Error, Trusts)",
+        "real 3 Everywhere Counts(Renew, Lost, Abstains)",
+        "real 1 Everywhere After(Renew, Error, QuitsForGood)",
+        "real 1 LaterLease After(Acquire, Error, Trusts)",
+        "virtual 1 LateRenewal After(Renew, Denied, Trusts)",
     ];
     let case = |name| Case::all().into_iter().find(|case| case.name() == name).unwrap();
     check_laws(share(Case::all()).unwrap_or_else(|| sample.map(case).into()));
+}
+
+/// A job asks its servers at once, so another order of its list only makes another server its favourite.
+#[test]
+#[ignore = "slow"]
+fn no_verdict_depends_on_the_order_of_the_servers() {
+    let quorums: [fn(usize) -> Quorum; 2] = [Quorum::MajorityOr, Quorum::Server];
+    let all =
+        quorums.into_iter().flat_map(|quorum| [Call::Acquire, Call::Renew].map(|it| (it, quorum)));
+    for (call, quorum) in all.take(sized(1, usize::MAX)) {
+        let [first, others @ ..] = [0, 1, 2].map(|favourite| {
+            let decision = Decision::Needs(call, quorum(favourite));
+            Case::new(Mutant { decision, place: Place::Everywhere }, 3).test(false)
+        });
+        assert_eq!(first.0, Judged::Fails, "{call:?}");
+        assert_eq!(others, [first.clone(), first], "{call:?}");
+    }
 }

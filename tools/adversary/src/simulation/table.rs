@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 use super::Program;
 use super::caller::Caller;
-use super::decisions::{Call, Decision, Mutant, Place, Quorum, Reaction, Start};
+use super::decisions::{Call, Check, Decision, Mutant, Place, Quorum, Reaction, Start};
 use super::experiments::{correct, learned};
 use super::job::Job;
 use super::link::Answer;
@@ -12,7 +12,10 @@ use super::machine::Load;
 use crate::campaign::parallel::IS_SINGLE_THREADED;
 use crate::campaign::slowness::ALONE;
 use crate::log::{Events, Log, MS, SECOND};
-use crate::{CellResult, Fault, Hazard, Order, Player, Progress, Role, Step, Verdict};
+use crate::{
+    CellResult, Conclusion, Fault, Form, Hazard, Headline, Order, Player, Policy, Progress, Role,
+    Step, Verdict,
+};
 
 fn replay(job: Job, servers: usize, hazard: Hazard, faults: &[&str]) -> Program {
     let plan = format!(
@@ -105,6 +108,30 @@ fn a_slow_release_tells_the_right_order_from_the_wrong_one() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_job_that_goes_only_by_its_deadline_passes_with_one_warning() {
+    let job = Job { steps: 40, ..mutated(Decision::Checks(Check::Deadline)) };
+    let program = Program::of_job(job, 1, Load::default());
+    let results = crate::test(&program, &program.options).unwrap();
+    let outcome = &results.outcomes[&(Hazard::WorksAfterRefusedRenewal, crate::Scope::Program)];
+    assert!(
+        outcome.verdict == Verdict::Found && outcome.has_form(Form::WithinLease),
+        "{outcome:?}"
+    );
+    assert_eq!(Conclusion::of(&results, Policy::default(), None).headline, Headline::Passed);
+}
+
+#[test]
+fn a_lease_is_refused_only_once_no_majority_is_left() {
+    let hazard = Hazard::WorksAfterRefusedRenewal;
+    let job = Job { steps: 40, ..mutated(Decision::Checks(Check::Deadline)) };
+    let verdict = |faults: &[&str]| replay(job, 3, hazard, faults).outcome(hazard).verdict;
+    assert_eq!(verdict(&["steal renew#1 n0 n2"]), Verdict::Found);
+    assert_eq!(verdict(&["steal renew#1 n0"]), Verdict::Clean);
+    assert_eq!(verdict(&["steal renew#1 n0", "refusal renew#each n1"]), Verdict::Clean);
+}
+
+#[test]
 fn a_long_hold_outlasts_a_join_with_a_timeout_but_must_meet_the_end_of_the_job() {
     let hazard = Hazard::RenewalAfterOwnRelease;
     let verdict = |job, step| replay(job, 1, hazard, &[step]).outcome(hazard).verdict;
@@ -130,7 +157,8 @@ fn a_renewal_that_times_out_before_the_release_does_not_satisfy_require_all() {
 fn a_correct_redlock_is_played_in_each_cell_that_differs_from_no_fault() {
     let program = Program::of_job(Job { timeout: 300 * MS, ..correct() }, 3, Load::default());
     let table = crate::test(&program, &program.options).unwrap().table;
-    assert_eq!(table.len(), 3 * crate::Answer::ALL.len() * 3);
+    // Each of its four rows has twelve further sets of servers.
+    assert_eq!(table.len(), 4 * (crate::Answer::ALL.len() * 3 + 12));
     for (cell, result) in table {
         let is_played = matches!(&result, CellResult::Played { hazards, .. } if hazards.is_empty());
         assert_eq!(

@@ -12,8 +12,8 @@ mod stop;
 mod work;
 
 use leasehold_adversary::{
-    Answer, Experiment, Hazard, Lock, Micros, Observed, Outcome, Profile, Results, Role, Sent,
-    Shape, Share, Verdict,
+    Answer, Experiment, Form, Hazard, Lock, Micros, Observed, Outcome, Profile, Results, Role,
+    Sent, Shape, Share, Verdict,
 };
 
 pub use observation::{Basis, Observation};
@@ -74,9 +74,10 @@ impl<'a> Evidence<'a> {
         outcomes.map(|(_, outcome)| outcome).min_by_key(|outcome| outcome.verdict)
     }
 
-    /// Whether any run has shown a hazard.
+    /// Whether any run has shown a hazard. Work that ends by its deadline is all that a description can state.
     fn has(self, hazard: Hazard) -> bool {
-        self.outcome(hazard).is_some_and(|outcome| outcome.finding.is_some())
+        self.outcome(hazard)
+            .is_some_and(|it| it.finding.is_some() && !it.has_form(Form::WithinLease))
     }
 
     /// Whether a run has shown work beside the release that follows a failed renewal.
@@ -87,7 +88,9 @@ impl<'a> Evidence<'a> {
 
     /// Whether the program is known not to have a hazard.
     fn lacks(self, hazard: Hazard) -> bool {
-        self.outcome(hazard).is_some_and(|it| it.verdict >= Verdict::Clean && !it.is_in_doubt)
+        self.outcome(hazard).is_some_and(|it| {
+            it.verdict >= Verdict::Clean && !it.is_in_doubt || it.has_form(Form::WithinLease)
+        })
     }
 
     fn renews(self) -> bool {

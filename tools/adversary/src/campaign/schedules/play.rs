@@ -221,7 +221,12 @@ impl<P: Player> Search<'_, P> {
 
     fn run_unjudged(&self, schedule: Schedule) -> (Play, Log) {
         let wanted = self.profile.harness.hazards();
-        let play = Play { wanted, ..Play::new(&self.profile, 0, Plan::scheduled(schedule)) };
+        let keeps_timeline = matches!(self.campaign.options.task, crate::Task::Replay(_));
+        let play = Play {
+            wanted,
+            keeps_timeline,
+            ..Play::new(&self.profile, 0, Plan::scheduled(schedule))
+        };
         let log = self.campaign.runner.run(Some(&play));
         (play, log)
     }

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use super::reduction::Holds;
 use super::search::Search;
-use crate::PlanFile;
 use crate::campaign::runner::Player;
 use crate::campaign::tally::ROUNDS;
 use crate::results::{Outcome, Refusal, Results, Scope};
+use crate::{PlanFile, Timeline};
 
 impl<P: Player> Search<'_, P> {
     /// Replays the plans of races, and adds an outcome for each to `results`. A plan that does not fail again gets the
@@ -26,11 +26,12 @@ impl<P: Player> Search<'_, P> {
         let mut claims = BTreeSet::new();
         for &(index, file) in &files {
             let key = (file.hazard, Scope::Plan(index));
-            if let Some(found) = self.replay_plan(file, holds) {
+            let mut timeline = None;
+            if let Some(found) = self.replay_plan(file, holds, &mut timeline) {
                 results.outcomes.insert(key, found);
                 continue;
             }
-            not_reproduced.push(key);
+            not_reproduced.push((key, timeline));
             let own = file.plan().schedule.and_then(|it| Some([(it.disturbance()?, it.keys)]));
             claims.extend(own.map_or_else(|| self.claims_of_options(), BTreeSet::from));
         }
@@ -41,13 +42,13 @@ impl<P: Player> Search<'_, P> {
             self.play_all(holds, claims);
         }
         let mut checks = options.harness.hazards();
-        checks.retain(|check| not_reproduced.iter().any(|(hazard, _)| hazard == check));
+        checks.retain(|check| not_reproduced.iter().any(|((hazard, _), _)| hazard == check));
         if self.needs_control() {
             self.control(holds, checks);
         }
         self.account_for_branch_requests(holds);
-        for key @ (hazard, _) in not_reproduced {
-            results.outcomes.insert(key, self.outcome(hazard)?);
+        for (key @ (hazard, _), timeline) in not_reproduced {
+            results.outcomes.insert(key, Outcome { timeline, ..self.outcome(hazard)? });
         }
         // A fix for one check may have broken the other, so hazards that no plan names are reported too.
         self.seen.retain(|hazard, _| files.iter().all(|(_, file)| file.hazard != *hazard));
@@ -56,8 +57,14 @@ impl<P: Player> Search<'_, P> {
     }
 
     /// Plays the schedule of a plan, and returns the outcome if that shows the plan's hazard again. It is not played if
-    /// the program no longer sends its message, or needs instances that no longer run side by side.
-    fn replay_plan(&mut self, file: &PlanFile, holds: &Holds) -> Option<Outcome> {
+    /// the program no longer sends its message, or needs instances that no longer run side by side. A run that
+    /// counts and shows nothing leaves its `timeline`.
+    fn replay_plan(
+        &mut self,
+        file: &PlanFile,
+        holds: &Holds,
+        timeline: &mut Option<Box<Timeline>>,
+    ) -> Option<Outcome> {
         self.has_own_instances = false;
         let schedule = file.plan().schedule.filter(|_| !self.is_over())?;
         let held_request = schedule.rules.first().and_then(|rule| rule.target.call());
@@ -69,6 +76,7 @@ impl<P: Player> Search<'_, P> {
         }
         let mut execution = self.play(&schedule);
         let Some(outcome) = execution.tally.replayed(file.hazard) else {
+            *timeline = execution.tally.timeline.take().map(Box::new);
             self.confirm(&mut execution, ROUNDS);
             return None;
         };

@@ -15,7 +15,7 @@ fn seen(hazard: Hazard, count: usize) -> (Hazard, Outcome) {
         remedy: String::new(),
         severity: hazard.severity(),
         is_allowed: false,
-        has_stored_key: false,
+        form: crate::Form::Usual,
     };
     (hazard, Outcome::seen(finding, count, 4))
 }

@@ -65,7 +65,7 @@ pub(super) async fn listen(proxy: &Rc<Proxy>, backend: &Backend) -> io::Result<u
                 latest: Cell::new(None),
                 intercepted: Cell::new(None),
                 has_hung_up: Cell::new(false),
-                real_speed: Cell::new(Some(RealSpeed::begin())),
+                real_speed: Cell::new(Some(RealSpeed::for_server())),
             };
             spawn_local(connection.serve(client));
         }
@@ -107,7 +107,7 @@ impl Connection {
     /// Only the protocols of databases tell where an answer ends. Any other server may go on until its connection does.
     fn set_speed(&self) {
         let is_answered = self.labeller.borrow().is_answered() && !self.has_hung_up.get();
-        self.real_speed.set((!is_answered).then(RealSpeed::begin));
+        self.real_speed.set((!is_answered).then(RealSpeed::for_server));
         self.proxy.driver.stir();
     }
 
@@ -148,7 +148,7 @@ impl Connection {
         }
         server.write_all(&bytes).await?;
         self.has_hung_up.set(true);
-        self.real_speed.set(Some(RealSpeed::begin()));
+        self.real_speed.set(Some(RealSpeed::for_server()));
         // Any other client may only have closed its half, and still wait.
         if self.is_encrypted() {
             self.settle(false);

@@ -9,6 +9,7 @@ use crate::guesses::thresholds::{ASSUMED_TTL, GRACE, PACES_AT_WORK};
 use crate::log::{End, MS, Micros, SECOND};
 use crate::profile::play::Play;
 use crate::scheduler::RunState;
+use crate::scheduler::limits::COST_OF_WATCH;
 use crate::{Fault, Hazard, Role, Step};
 
 /// How long a late request waits for the next try. Clients time out after up to five seconds.
@@ -62,7 +63,11 @@ impl Faults {
         let state = &run.copies[0];
         let latest_fault = self.copies[0].cursor.latest.map_or(0, |(_, at)| at);
         let is_past = |end: Micros| run.has_had(end - latest_fault, latest_fault);
-        is_past(self.deadline(state.connected))
+        let cost = run.now() - run.skipped - self.play.profile.lead;
+        let is_watched = self.copies[0].cursor.latest.is_some() && cost < COST_OF_WATCH;
+        let watch = self.play.long_watch().filter(|_| is_watched);
+        let beyond_patience = watch.map_or(0, |time| time - self.play.profile.patience);
+        is_past(self.deadline(state.connected) + beyond_patience)
             || self.deadline_after_long_lease(&state.ledger).is_some_and(is_past)
     }
 
