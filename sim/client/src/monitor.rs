@@ -203,10 +203,10 @@ impl Monitor {
         &self.0.hosts[client]
     }
 
-    /// The machine of a client that the plan does not have.
+    /// The machine of a client that the plan does not have. It gets no mutant, because `LEASEHOLD_RECORD` records it.
     pub(crate) fn spare_host(&self) -> Host {
         let plan = self.plan();
-        self.nodes().host(plan.host_seed(plan.clients.len()), 0).with_mutant(plan.mutant)
+        self.nodes().host(plan.host_seed(plan.clients.len()), 0)
     }
 
     pub(crate) fn at(&self, at_ms: u64) -> Instant {
