@@ -57,7 +57,7 @@ fn profile_help() -> String {
 pub(crate) const OPTION_NAMES: [&str; 7] =
     ["profile", "lifecycle", "extend", "transport", "nodes", "clients", "mutant"];
 
-/// Those that the simulation of the complete client does not have.
+/// The options that the simulation of the complete client does not have.
 #[cfg(servers)]
 pub(crate) const NOT_OF_CLIENT: [&str; 6] =
     ["profile", "lifecycle", "extend", "transport", "nodes", "clients"];

@@ -81,7 +81,7 @@ pub mod mutant_by_name {
     /// Writes the name, or null.
     ///
     /// # Errors
-    /// Those of the serializer.
+    /// Fails if the serializer fails.
     pub fn serialize<S: Serializer>(
         mutant: &Option<Mutant>,
         serializer: S,

@@ -22,9 +22,9 @@ pub(crate) const EXTENSION: &str = "json";
 /// A plan, and where it comes from.
 pub(crate) struct NamedPlan {
     plan: Plan,
-    /// Such as "seed 7", or a file.
+    /// What messages call the plan: "seed 7", or the name of a file.
     name: String,
-    /// Whether it is that of a seed, and so has much that a failure does not need.
+    /// Whether the plan comes from a seed, and so has much that a failure does not need.
     is_of_seed: bool,
 }
 

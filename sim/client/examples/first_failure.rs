@@ -1,6 +1,6 @@
 //! Runs the seeds of `leasehold sim --client` up to the first that fails, for `.ci/mutants`. It builds in seconds.
 //!
-//! Its argument is the number of seeds. It prints each seed before it runs that, so a seed that never ends is known.
+//! The argument is the number of seeds. Each seed is printed before it runs, so a seed that never ends is known.
 #![allow(clippy::print_stdout, reason = "that is its result")]
 
 use leasehold_client_sim::{Options, Stats, simulate};

@@ -25,7 +25,7 @@ use crate::report::{Level, Report};
 struct Failing {
     kind: ViolationKind,
     seed: u64,
-    /// Its reduced plan, if that is shown or saved.
+    /// The reduced plan of the seed, if the plan is shown or saved.
     plan: Option<Plan>,
     /// Where that plan was saved.
     path: Option<PathBuf>,

@@ -1,7 +1,8 @@
 //! Who holds which lock: the leases that follow from what each server has promised to the program.
 //!
 //! A promise lasts until the TTL ends, the program releases the key, or a fixture, a flush or the scheduler removes it.
-//! It does not end when a rival takes the key, because no program can know that. Once it does, the lease is *refused*.
+//! A promise does not end when a rival takes the key, because no program can know that. Once a server has told the
+//! program, the lease is *refused*.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -160,8 +160,9 @@ impl Planner<'_> {
             .collect()
     }
 
-    /// A late one of the requests with this role, of which a lease has so many. Other code may send it than the first.
-    /// It is the last after whose failure the work would still outlast its lease, and at least the second.
+    /// The row for a late request with this role, which may come from other code than the first. `count` gives the
+    /// number of such requests in a lease. The row takes the last one after whose failure the work would still outlast
+    /// its lease, and at least the second.
     fn late_row(&self, role: Role, count: fn(&Sample) -> u32) -> Option<Row> {
         let lock = self.lock;
         let needed = lock.ttl.unwrap_or(0) + self.profile.work.time_to_notice();

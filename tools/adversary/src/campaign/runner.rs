@@ -189,7 +189,8 @@ impl<'a, P: Player> Runner<'a, P> {
     }
 
     /// What the player needs for one run. A service runs for `--for` and may then have to wait for leases to expire, so
-    /// it gets that time and four TTLs on top of `--timeout`. The default of that also leaves time to watch a denied copy.
+    /// it gets that time and four TTLs on top of `--timeout`. The default timeout also leaves time to watch a
+    /// denied copy.
     fn order(&self, play: Option<&Play>) -> Order {
         let length = *locked(&self.length);
         let ttl = play.and_then(|play| play.target().ttl).unwrap_or(0);

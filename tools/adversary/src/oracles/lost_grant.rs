@@ -30,7 +30,8 @@ impl Oracle for LostGrant {
 
     /// Reports an attempt that has stored its key, but whose reply the program never got, if that key then blocks the
     /// lock unused. It counts only after the fault that loses a reply. Other faults, such as a kill, also leave a grant
-    /// unheard, but may give the program no chance to clean up. That is common, unless the key has no TTL.
+    /// unheard, but may give the program no chance to clean up. The finding is marked as common, unless the key
+    /// has no TTL.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let Some(copy) = run.alone() else { return Vec::new() };
         let follows_loss = |found: &Violation| {

@@ -1,6 +1,6 @@
 //! Tries one feature that the random requests do not use, or whose promise only holds without faults.
 //!
-//! That comes last in a run, on its servers and with the clients that have met its faults. Every message takes the same
+//! The trial comes last in a run, with the servers and clients that have met its faults. Every message takes the same
 //! time then, so it is known when each step must be over. The seed of the plan chooses the clients and the times.
 
 mod connections;
