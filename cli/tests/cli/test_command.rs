@@ -236,6 +236,7 @@ fn bad_input_is_refused_with_its_remedy() {
         ("steal", "term", "term happens at work"),
         ("steal", "stael", "line 6: invalid plan: \"stael\" is not a fault; choose one of steal"),
         ("#1", "#1 n1", "the servers are n0 to n0"),
+        ("lock =", "lock\u{a0}=", "replace the no-break spaces"),
         ("lock =", "locks =", "line 5: invalid plan: unknown field `locks`"),
     ] {
         refuses(&PLAN.replace(from, to), &["--replay", "plan.toml"], 2, message);

@@ -5,9 +5,11 @@
 //! `cli/src/commands/explain`, so that editing them rebuilds only the program.
 
 pub mod log;
+mod paste;
 mod plural;
 mod table;
 
+pub use paste::remedy_for_pasted;
 pub use plural::counted;
 pub use table::LockFailure;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold_failures::is_same_name;
+use leasehold_failures::{is_same_name, remedy_for_pasted};
 use leasehold_protocol::Span;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -85,11 +85,8 @@ pub(super) fn document(text: &str) -> Result<Spanned<DeValue<'_>>> {
         let key = text.lines().nth(line - 1).and_then(|line| line.split_once('='));
         let field = key.map(|(key, _)| key.trim()).filter(|key| is_harmless(key));
         let field = field.map_or(String::new(), |key| format!("{key}: "));
-        let remedy = match text.lines().nth(line - 1).unwrap_or_default() {
-            line if line.starts_with("```") => "remove the lines of the Markdown fence",
-            line if line.contains('\u{a0}') => "replace the no-break spaces with ordinary ones",
-            _ => "write TOML, with straight quotes around text and durations: ttl = \"8s\"",
-        };
+        let remedy = remedy_for_pasted(text.lines().nth(line - 1).unwrap_or_default())
+            .unwrap_or("write TOML, with straight quotes around text and durations: ttl = \"8s\"");
         InvalidFile { line, problem: format!("{field}{}; {remedy}", error.message()) }
     })?;
     Ok(Spanned::new(0..0, DeValue::Table(table.into_inner())))

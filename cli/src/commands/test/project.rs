@@ -6,6 +6,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, FromArgMatches};
+use leasehold_failures::remedy_for_pasted;
 use leasehold_processes::variables::{RESERVED, expand};
 use toml::de::{DeTable, DeValue};
 
@@ -170,10 +171,14 @@ fn fields_of_test(options: &clap::Command) -> Vec<&str> {
 fn parse(text: &str, root: &Path) -> Result<Project, Invalid> {
     // The library's own text would quote the line, which may have a secret.
     let table = DeTable::parse(text).map_err(|error| {
-        let rule = error.message();
-        let remedy =
-            if rule.contains("escape") { "; put a text with \\ in single quotes" } else { "" };
-        (error.span().map_or(0, |span| span.start), format!("invalid TOML: {rule}{remedy}"))
+        let (rule, at) = (error.message(), error.span().map_or(0, |span| span.start));
+        let line = text.lines().nth(text.bytes().take(at).filter(|byte| *byte == b'\n').count());
+        let escape = rule.contains("escape").then_some("put a text with \\ in single quotes");
+        let remedy = escape.or_else(|| remedy_for_pasted(line?));
+        (
+            at,
+            format!("invalid TOML: {rule}{}", remedy.map_or(String::new(), |it| format!("; {it}"))),
+        )
     })?;
     let top = fields(table.get_ref());
     let version = top.iter().find(|field| field.name == "version");
@@ -450,6 +455,8 @@ description = "lock.toml"
             ("cache:*", "", 10, "no lock follows the @"),
             ("'^charging \\d+'", "\"\\d\"", 8, "single quotes"),
             ("js'", "js", 5, "open quote"),
+            ("\"8s\"", "“8s”", 6, "curly quotes"),
+            ("version = 1", "```toml\nversion = 1", 1, "Markdown fence"),
             ("LOCK_TTL", "REDIS_URL", 11, "is set by `test`"),
             ("= 2", "= '$REDIS_URL/1'", 11, "is not expanded"),
             ("test.again", "test.'../a'", 13, "is no name for a test"),

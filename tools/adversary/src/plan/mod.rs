@@ -548,7 +548,9 @@ impl FromStr for PlanFile {
         let invalid = |error: toml::de::Error| {
             let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
             let line = before.matches('\n').count() + 1;
-            format!("line {line}: invalid plan: {}; `leasehold test` writes plans", error.message())
+            let remedy = text.lines().nth(line - 1).and_then(leasehold_failures::remedy_for_pasted);
+            let remedy = remedy.unwrap_or("`leasehold test` writes plans");
+            format!("line {line}: invalid plan: {}; {remedy}", error.message())
         };
         let Versioned { version } = toml::from_str(text).map_err(invalid)?;
         if !(1..=VERSION).contains(&version) {
