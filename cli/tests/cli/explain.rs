@@ -391,6 +391,14 @@ fn lock_already_taken_suggests_a_test_with_several_servers() {
 }
 
 #[test]
+fn an_ambiguous_symptom_gets_both_readings() {
+    let causes = causes("lock not released after an error");
+    for cause in ["never_released", "taken_after_expiry"] {
+        assert!(causes.iter().any(|it| it == cause), "{causes:?}");
+    }
+}
+
+#[test]
 fn a_match_by_words_is_marked_as_a_guess() {
     for text in ["Unable to fully release the lock on swordfish", "two pods hold the same lock"] {
         let (code, answer) = leasehold(root(), &["explain", text]).quiet();

@@ -4,7 +4,7 @@ use leasehold_failures::log::{Message, Symptom};
 use serde_json::{Value, json};
 
 use super::recipes::RECIPES;
-use super::symptoms::TEST_NODES;
+use super::symptoms::{self, TEST_NODES};
 use super::{Entry, add_briefly};
 use crate::report::Report;
 
@@ -36,13 +36,28 @@ fn step_for_several_servers(libraries: &[&str]) -> Option<(&'static str, &'stati
     libraries.contains(&"go-redsync").then_some((purpose, TEST_NODES.1))
 }
 
-/// For a line of no known library.
-pub(super) fn guess(symptom: &'static Symptom) -> Report<Value> {
+/// For a line of no known library. `other_reading` is a symptom that a user may mean by the same words.
+pub(super) fn guess(
+    symptom: &'static Symptom,
+    other_reading: Option<&symptoms::Symptom>,
+) -> Report<Value> {
     let mut data = data(Message { text: "", libraries: &[], symptom, note: None });
     data["guess"] = true.into();
+    if let Some(other) = other_reading {
+        let further = other.failures().into_iter().filter(|it| !symptom.causes.contains(it));
+        data["failures"] =
+            json!(Vec::from_iter(causes(symptom).into_iter().chain(further.map(Entry::of))));
+        data["symptom"] = other.json();
+    }
     let mut report = Report::new(data);
     report.heading(1, "A guess from its words, if this is about a Redis lock");
     add_causes(&mut report, symptom, None);
+    if let Some(other) = other_reading {
+        report.heading(1, format!("Or, if you mean that {}", other.name));
+        let names = Vec::from_iter(other.failures().into_iter().map(|failure| failure.id()));
+        report.text(format!("Likely causes: {}. To tell them apart:", names.join(", ")));
+        report.verbatim(format!("leasehold explain \"{}\"", other.name));
+    }
     report
 }
 

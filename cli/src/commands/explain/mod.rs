@@ -167,7 +167,8 @@ fn answer(text: &str) -> Result<Report<Value>, Failure> {
 /// By the words of a text that is no known message.
 fn guess(text: &str) -> Option<Report<Value>> {
     let call = failed_call_in(text);
-    // Users describe a stuck lock with the same words, but a program that says them has mostly lost its lock.
+    // Users describe a stuck lock with the same words, but a program that says them has mostly lost its lock. Such a text
+    // gets both readings.
     let is_holders = call.is_some_and(|it| [&NOT_RELEASED, &NOT_RENEWED].contains(&it));
     let fits = |symptom: &&Symptom| {
         if symptom.name == NOTHING_RUNS.name {
@@ -176,8 +177,10 @@ fn guess(text: &str) -> Option<Report<Value>> {
             !is_holders
         }
     };
-    let Some(symptom) = symptom_in(text).filter(fits) else {
-        return call.map(message::guess);
+    let described = symptom_in(text);
+    let Some(symptom) = described.filter(fits) else {
+        let other_reading = described.filter(|symptom| symptom.name != NOTHING_RUNS.name);
+        return call.map(|call| message::guess(call, other_reading));
     };
     let entries = Vec::from_iter(symptom.failures().into_iter().map(Entry::of));
     let is_guess = !is_same_name(symptom.name, text);
