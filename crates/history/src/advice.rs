@@ -118,6 +118,10 @@ fn hint(clue: &Clue) -> String {
             "The holder's own connection stored it, so its release found no token. Keep results and states in \
              another key than the lock, and acquire only with NX."
         }
+        Clue::OwnConnection => {
+            "The holder's connection went on trying to get the lock. Unless tasks share that connection, the client \
+             missed its grant and waited for its own key: release after each try that fails."
+        }
         Clue::WithoutNx => "The token is stored without NX, so nothing denies a second client.",
         Clue::Unattended => {
             "The key was there, and nobody renewed or released it. If a job can be silent for that long, capture \

@@ -153,6 +153,8 @@ pub enum Clue {
     ReleasedAfterDenial,
     /// A connection of the holder has stored another value.
     OwnWrite,
+    /// The connection that had got the lock went on trying to get it, with other tokens.
+    OwnConnection,
     /// The token was stored whether or not the key was free.
     WithoutNx,
     /// A live capture has found the key, and has seen no command of its holder.
@@ -195,6 +197,7 @@ impl Clue {
             Clue::ReleasedBefore => "released_before",
             Clue::ReleasedAfterDenial => "released_after_denial",
             Clue::OwnWrite => "own_write",
+            Clue::OwnConnection => "own_connection",
             Clue::WithoutNx => "without_nx",
             Clue::Unattended => "unattended",
             Clue::OtherKeys { .. } => "other_keys",

@@ -6,7 +6,7 @@
 //!    one, the calls of a script stand for it: a read and then a write has succeeded, a read alone was
 //!    refused. The outcome of a plain command is then unknown.
 //! 3. `shadow` keeps what each node must be storing, which decides unknown outcomes. It joins the nodes by
-//!    token into leases.
+//!    token into leases, and the denied attempts of each client into a wait.
 //! 4. `judge` names what went wrong with a lease, or else checks that it was healthy. `tally` adds that up to
 //!    a [`Report`].
 //! 5. [`advice()`] says what to change, and [`Summary`] puts the findings and their limits into words.
@@ -31,6 +31,7 @@
 //! | loss | what removed a key before its TTL ended |
 //! | failure | a holder has come back and not found its token |
 //! | problems | what only few copies have, such as a loss or a failure |
+//! | wait | the time from a client's first denied attempt, or *try*, to its grant, its last try, or the end of the log |
 //! | vacancy | a period in which clients ask for the lock and nobody holds it |
 //! | gap | a place in a log where commands may be missing |
 //! | incident, finding | one cause in one lease, and all incidents of one cause and key |
@@ -60,6 +61,7 @@ mod summary;
 mod tally;
 mod verb;
 mod verdict;
+mod waits;
 pub mod words;
 
 pub use advice::{advice, remedy};
@@ -79,6 +81,7 @@ pub use report::{
 pub use request::{ChangedKey, Command, Request};
 pub use shadow::{Event, History, MAX_NODES, Options};
 pub use summary::{Group, KEY_COLUMNS, Summary, SummaryOptions};
+pub use waits::Waits;
 
 /// Never iterated where the order shows.
 type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::FixedState>;

@@ -7,6 +7,7 @@ pub use crate::doubt::{Assumption, BlindSpot, Reason, Unexplained};
 use crate::lateness::Lateness;
 use crate::names::Token;
 use crate::verb::Verb;
+use crate::waits::Waits;
 
 /// What happened to all locks.
 #[derive(Clone, Debug, Default)]
@@ -190,6 +191,18 @@ pub enum Meaning {
     Stalled,
     /// A server stores the token of an attempt that gets no majority.
     StoredAtMinority,
+    /// The first try of a wait is denied. This and the following meanings occur only in the timeline of a wait.
+    WaitBegins,
+    /// The waiter subscribes to a channel, or blocks on a list.
+    WaiterSleeps,
+    /// The waiter tries or looks for the last time.
+    LastTry,
+    /// The waiter gets the lock.
+    WaiterAcquires,
+    /// The holder's TTL ends. No line shows that.
+    Expired,
+    /// The log ends.
+    LogEnds,
 }
 
 impl Meaning {
@@ -215,6 +228,12 @@ impl Meaning {
             Meaning::Inspected => "the capture asks for its TTL",
             Meaning::Stalled => "the server is silent at this command",
             Meaning::StoredAtMinority => "an attempt gets this server, but no majority",
+            Meaning::WaitBegins => "the waiter is denied",
+            Meaning::WaiterSleeps => "the waiter waits for a signal",
+            Meaning::LastTry => "the waiter's last try in the log",
+            Meaning::WaiterAcquires => "the waiter acquires the lock",
+            Meaning::Expired => "the holder's TTL ends",
+            Meaning::LogEnds => "the log ends, and the waiter has not tried again",
         }
     }
 }
@@ -263,6 +282,10 @@ pub struct KeyStats {
     pub holds: Spread,
     /// From the first denied attempt of a connection or token until it got the lock.
     pub waits: Spread,
+    /// All waits, also those that did not get it.
+    pub all_waits: Waits,
+    /// The timeline of the longest of them.
+    pub longest_wait: Vec<Evidence>,
     /// Attempts that did not get it.
     pub denials: u64,
     /// The time before each successful renewal, since the one before or the acquisition.

@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::caveats::{NO_TRACE, POSSIBLE_LOCK};
 use crate::monitor::Reading;
 use crate::names::{pattern, text};
+use crate::shadow::state::MIN_STUCK;
 use crate::words::{self, counted, duration, list};
 use crate::{
-    Cause, Caveat, CaveatInput, Clue, Finding, Incident, KeyStats, Mark, Meaning, Severity, Spread,
-    Token,
+    Cause, Caveat, CaveatInput, Clue, Evidence, Finding, Incident, KeyStats, Mark, Meaning,
+    Severity, Spread, Token,
 };
 
 /// The columns of [`Summary::key_row`].
@@ -208,17 +209,48 @@ impl<'a> Summary<'a> {
         parts.join(", ")
     }
 
-    /// For each line that shows an incident: place, time since the line before, command and meaning.
-    pub fn evidence(&self, incident: &Incident) -> Vec<[String; 4]> {
+    /// For each line that shows an incident or a wait: place, time since the line before, command and meaning.
+    pub fn evidence(&self, lines: &[Evidence]) -> Vec<[String; 4]> {
         let mut before = None;
-        let rows = incident.evidence.iter().map(|line| {
+        let rows = lines.iter().map(|line| {
             let has_time = line.mark.at > 0 && line.meaning != Meaning::Interrupted;
             let micros =
                 has_time.then_some(line.mark.at).and_then(|at| Some(at - before.replace(at)?));
             let distance = micros.map_or(String::new(), |it| format!("{:+.3} ms", it as f64 / 1e3));
-            [self.place(line.mark), distance, line.mark.command(), line.meaning.words().to_owned()]
+            let has_line = !matches!(line.meaning, Meaning::Expired | Meaning::LogEnds);
+            let place = if has_line { self.place(line.mark) } else { String::new() };
+            [place, distance, line.mark.command(), line.meaning.words().to_owned()]
         });
         rows.collect()
+    }
+
+    /// The waits for a key in one line, if it has any.
+    pub fn waits(&self, stats: &KeyStats) -> Option<String> {
+        Some(format!(
+            "{} had {}",
+            self.key_name(&stats.key, stats.database),
+            stats.all_waits.words()?
+        ))
+    }
+
+    /// The key with the longest wait, among those that no warning or error explains. A short wait is ordinary.
+    pub fn unexplained_wait(&self) -> Option<&KeyStats> {
+        let findings =
+            self.reading.report.findings.iter().filter(|it| it.severity() != Severity::Note);
+        let explained = BTreeSet::from_iter(findings.map(|it| (&it.key, it.database)));
+        let keys =
+            self.keys.iter().copied().filter(|it| !explained.contains(&(&it.key, it.database)));
+        keys.filter(|it| it.all_waits.longest >= MIN_STUCK).max_by_key(|it| it.all_waits.longest)
+    }
+
+    /// What stands above the timeline of a key's longest wait.
+    pub fn caption_of_wait(&self, stats: &KeyStats) -> String {
+        let holders = match stats.all_waits.holders_of_longest {
+            0 => ", while the log shows no holder".to_owned(),
+            1 => String::new(),
+            count => format!(", with one of the {count} holders that kept it out"),
+        };
+        format!("the longest wait for {}{holders}", self.key_name(&stats.key, stats.database))
     }
 
     /// The figures of a key, in the order of [`KEY_COLUMNS`].
@@ -233,8 +265,8 @@ impl<'a> Summary<'a> {
             self.key_name(&stats.key, stats.database),
             stats.holds.count.to_string(),
             longest(stats.holds),
-            stats.waits.count.to_string(),
-            longest(stats.waits),
+            stats.all_waits.count().to_string(),
+            optional(Some(stats.all_waits.longest).filter(|length| *length > 0)),
             stats.denials.to_string(),
             ttl,
             optional(stats.closest_to_expiry),

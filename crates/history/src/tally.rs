@@ -266,7 +266,9 @@ fn add(findings: &mut Findings, id: (Cause, u32, String), incident: &Incident) {
 fn add_stats(stats: &mut KeyStats, judge: &Judge<'_>, incidents: &[Incident]) {
     let lease = judge.lease;
     stats.nodes = stats.nodes.max(judge.key.slots.len());
-    stats.has_retry_after_clean_up |= judge.is_retry_after_clean_up();
+    stats.has_retry_after_clean_up |= judge.key.habits.retries_after_clean_up;
+    let waited = judge.count_wait(&mut stats.all_waits, &mut stats.longest_wait);
+    waited.into_iter().for_each(|waited| stats.waits.add(waited));
     stats.is_redlock |= judge.quorum > 1;
     let Some(copy) =
         lease.stored_copies().max_by_key(|copy| copy.renewals.count).filter(|_| judge.is_held)
@@ -285,7 +287,6 @@ fn add_stats(stats: &mut KeyStats, judge: &Judge<'_>, incidents: &[Incident]) {
     if judge.unconfirmed_attempt().is_none() || !incidents.is_empty() {
         stats.holds.add((until - judge.held_from()).max(0));
     }
-    lease.waited.into_iter().for_each(|waited| stats.waits.add(waited));
     stats.renewals.merge(copy.renewals);
     stats.blind_spot = stats.blind_spot.into_iter().chain(judge.blind_spot()).min();
     stats.closest_to_expiry =

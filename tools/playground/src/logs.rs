@@ -91,7 +91,7 @@ fn visible(text: &str) -> String {
 
 fn diagnosed(summary: &Summary<'_>, group: &Group<'_>) -> Diagnosed {
     let example = group.examples().first().map(|(finding, incident)| {
-        (summary.caption(finding, incident), summary.evidence(incident))
+        (summary.caption(finding, incident), summary.evidence(&incident.evidence))
     });
     Diagnosed {
         failure: group.cause.name(),

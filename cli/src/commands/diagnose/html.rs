@@ -83,5 +83,12 @@ fn keys(summary: &Summary<'_>) -> String {
     let table = |rows: &[String]| {
         format!("<table><thead><tr>{header}</tr></thead><tbody>{}</tbody></table>", rows.concat())
     };
-    format!("<h2>Keys</h2>{}", folded(&rows, OPEN_ROWS, "key", table))
+    let waits = summary.keys.iter().filter_map(|stats| summary.waits(stats));
+    let waits = Vec::from_iter(waits.map(|line| element("p", &line)));
+    let waits = if waits.is_empty() {
+        String::new()
+    } else {
+        folded(&waits, OPEN_ROWS, "key", <[String]>::concat)
+    };
+    format!("<h2>Keys</h2>{}{waits}", folded(&rows, OPEN_ROWS, "key", table))
 }

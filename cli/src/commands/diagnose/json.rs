@@ -2,7 +2,7 @@
 
 use leasehold_history::{
     Clue, Evidence, Finding, Incident, KeyStats, Severity, Spread, Summary, Token, Unexplained,
-    advice,
+    Waits, advice,
 };
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::{Value, json};
@@ -53,7 +53,7 @@ impl Serialize for Document<'_> {
         map.serialize_entry("findings", &List(findings))?;
         map.serialize_entry("possible_findings", &List(possible))?;
         map.serialize_entry("unexplained", &List(unexplained))?;
-        map.serialize_entry("keys", &List(report.keys.iter().map(key)))?;
+        map.serialize_entry("keys", &List(report.keys.iter().map(|it| key(summary, it))))?;
         map.serialize_entry("caveats", &summary.caveats(LIST_ITEMS))?;
         map.serialize_entry("logs", &List(logs))?;
         map.serialize_entry("unclassified", &List(unclassified))?;
@@ -83,15 +83,6 @@ fn finding(summary: &Summary<'_>, finding: &Finding) -> Value {
 }
 
 fn example(summary: &Summary<'_>, incident: &Incident) -> Value {
-    let line = |Evidence { mark, meaning }: &Evidence| {
-        json!({
-            "log": summary.locate(*mark).0,
-            "line": summary.locate(*mark).1,
-            "at_us": mark.at,
-            "command": mark.command(),
-            "meaning": meaning,
-        })
-    };
     json!({
         "seen": incident.is_seen,
         "token": summary.token(&incident.token),
@@ -104,17 +95,32 @@ fn example(summary: &Summary<'_>, incident: &Incident) -> Value {
         "clue": incident.clue.as_ref().map(Clue::name),
         "second_holder": incident.second_holder.as_ref().map(|token| summary.token(token)),
         "second_holder_label": incident.second_holder.as_ref().and_then(Token::label),
-        "lines": incident.evidence.iter().map(line).collect::<Value>(),
+        "lines": lines(summary, &incident.evidence),
     })
 }
 
-fn key(stats: &KeyStats) -> Value {
+fn lines(summary: &Summary<'_>, evidence: &[Evidence]) -> Value {
+    let line = |Evidence { mark, meaning }: &Evidence| {
+        json!({
+            "log": summary.locate(*mark).0,
+            "line": summary.locate(*mark).1,
+            "at_us": mark.at,
+            "command": mark.command(),
+            "meaning": meaning,
+        })
+    };
+    evidence.iter().map(line).collect()
+}
+
+fn key(summary: &Summary<'_>, stats: &KeyStats) -> Value {
     json!({
         "key": stats.key,
         "database": stats.database,
         "nodes": stats.nodes,
         "holds": spread(stats.holds),
         "waits": spread(stats.waits),
+        "all_waits": all_waits(&stats.all_waits),
+        "longest_wait": lines(summary, &stats.longest_wait),
         "denials": stats.denials,
         "renewals": spread(stats.renewals),
         "ttls": spread(stats.ttls),
@@ -127,6 +133,18 @@ fn key(stats: &KeyStats) -> Value {
         "repeated_releases": stats.repeated_releases,
         "redlock": stats.is_redlock,
         "blind_spot": stats.blind_spot,
+    })
+}
+
+/// The waits for a lock, as `test` has them too.
+pub(crate) fn all_waits(waits: &Waits) -> Value {
+    json!({
+        "granted": waits.granted,
+        "gave_up": waits.gave_up,
+        "open": waits.open,
+        "longest_us": waits.longest,
+        "longest_silence_us": waits.longest_silence(),
+        "may_be_merged": waits.may_be_merged,
     })
 }
 

@@ -5,7 +5,7 @@
 
 mod description;
 mod html;
-mod json;
+pub(super) mod json;
 mod live;
 mod read;
 mod source;

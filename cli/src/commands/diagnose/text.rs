@@ -37,9 +37,10 @@ pub(super) fn add(output: &mut Report<impl Serialize>, summary: &Summary<'_>, is
         output.finding(group.severity().into(), text, advice(group.cause, &group.findings));
         for (finding, incident) in group.examples().into_iter().take(limit(1)) {
             output.code(summary.caption(finding, incident));
-            output.code(aligned(&summary.evidence(incident)));
+            output.code(aligned(&summary.evidence(&incident.evidence)));
         }
     }
+    add_waits(output, summary, is_verbose);
     // On two lines, to leave room for long keys.
     let header = KEY_COLUMNS.map(|name| name.replacen(' ', "\n", 1));
     output.table(
@@ -63,6 +64,22 @@ pub(super) fn add(output: &mut Report<impl Serialize>, summary: &Summary<'_>, is
     }
     if let Some(worst) = summary.groups.first() {
         output.text(worst.cause.failure().hint());
+    }
+}
+
+/// Adds a line on the waits for each lock in the table, and the timeline of the longest wait that no finding explains.
+fn add_waits(output: &mut Report<impl Serialize>, summary: &Summary<'_>, is_verbose: bool) {
+    let unexplained = summary.unexplained_wait();
+    for (row, &stats) in summary.keys.iter().enumerate() {
+        let has_timeline = is_verbose || unexplained.is_some_and(|it| std::ptr::eq(it, stats));
+        let Some(line) = summary.waits(stats).filter(|_| has_timeline || row < TABLE_ROWS) else {
+            continue;
+        };
+        output.text(line);
+        if has_timeline {
+            output.code(summary.caption_of_wait(stats));
+            output.code(aligned(&summary.evidence(&stats.longest_wait)));
+        }
     }
 }
 

@@ -60,7 +60,7 @@ pub(super) fn of_incident(summary: &Summary<'_>, finding: &Finding, incident: &I
         html += &row(&label, &track(&bars));
     }
     let wrong = wrong_lines(incident);
-    for (line, cells) in incident.evidence.iter().zip(summary.evidence(incident)) {
+    for (line, cells) in incident.evidence.iter().zip(summary.evidence(&incident.evidence)) {
         let [place, distance, command, meaning] = cells;
         let class = if wrong.contains(&line) {
             class_of_finding(summary, incident)
@@ -96,7 +96,13 @@ fn class_of_line(meaning: Meaning) -> Option<&'static str> {
         | Meaning::DeletedAnother
         | Meaning::DataStored
         | Meaning::StoredAtMinority
-        | Meaning::StoredAgain => None,
+        | Meaning::StoredAgain
+        | Meaning::WaitBegins
+        | Meaning::WaiterSleeps
+        | Meaning::LastTry
+        | Meaning::WaiterAcquires
+        | Meaning::Expired
+        | Meaning::LogEnds => None,
     }
 }
 

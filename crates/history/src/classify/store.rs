@@ -18,8 +18,10 @@ impl<'a> ScriptRun<'a, '_> {
         self.accesses.iter().rev().find_map(|access| {
             let (token, condition, form) = if let Access::Store { value, condition, .. } = *access {
                 let is_nx = condition == Condition::Missing;
-                let is_lock =
-                    (expires && self.may_be_token(value)) || (is_nx && self.is_passed(value));
+                // A write that needs another value in the key is not followed, as outside a script.
+                let is_swap = matches!(condition, Condition::Equals(old) if old != value);
+                let is_lock = (expires && !is_swap && self.may_be_token(value))
+                    || (is_nx && self.is_passed(value));
                 let form = if has_read || is_nx { Form::Exclusive } else { Form::Unchecked };
                 (is_lock.then_some(value)?, condition, form)
             } else if let Access::AddMember { member, value, condition } = *access {

@@ -184,8 +184,14 @@ impl Judge<'_> {
             let is_holder = copy.certainty > Certainty::Guessed || copy.renewals_sent > 0;
             let mut lines = vec![(copy.last_write, Meaning::Renewed)];
             lines.extend(self.line_of_successor());
-            (has_expired && is_holder && !copy.is_shortened)
-                .then(|| self.incident(Cause::NeverReleased, copy, &lines))
+            let has_gone_on_trying = copy.renewals_sent == 0
+                && copy.blocked.as_ref().is_some_and(|blocked| {
+                    blocked.count >= MIN_DENIALS && blocked.last_client == copy.first_client
+                });
+            (has_expired && is_holder && !copy.is_shortened).then(|| Incident {
+                clue: has_gone_on_trying.then_some(Clue::OwnConnection),
+                ..self.incident(Cause::NeverReleased, copy, &lines)
+            })
         };
         self.at_majority(self.lease.stored_copies(), at_node)
             .filter(|_| self.how_it_ended() == LeaseEnd::Expired)

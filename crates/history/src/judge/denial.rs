@@ -1,16 +1,11 @@
 //! What went wrong with an attempt that did not get the lock.
 
 use super::Judge;
-use super::blocked::MIN_DENIALS;
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::Role;
 use crate::report::{Incident, Mark, Meaning};
-use crate::shadow::state::{CLEAN_UP_WITHIN, Denials, HolderCommand, NodeLease};
-use crate::stated_time::Timestamp;
+use crate::shadow::state::{CLEAN_UP_WITHIN, HolderCommand, NodeLease};
 use crate::verb::Verb;
-
-/// Attempts that are on average this far apart, or further, belong to separate calls, and not to one retry loop.
-const MAX_RETRY_PAUSE: i64 = 1_000_000;
 
 impl Judge<'_> {
     /// The incident of an attempt that did not get the lock. A denial alone is normal. It is reported if no holder
@@ -24,7 +19,12 @@ impl Judge<'_> {
     }
 
     /// Builds an incident whose evidence shows the lease's attempt as denied, and not as an acquisition.
-    fn denied(&self, cause: Cause, copy: &NodeLease, lines: &[(Mark, Meaning)]) -> Incident {
+    pub(super) fn denied(
+        &self,
+        cause: Cause,
+        copy: &NodeLease,
+        lines: &[(Mark, Meaning)],
+    ) -> Incident {
         let mut incident = self.incident(cause, copy, lines);
         let attempt = incident.evidence.iter_mut().filter(|line| line.meaning == Meaning::Acquired);
         attempt.for_each(|line| line.meaning = Meaning::Denied);
@@ -41,6 +41,13 @@ impl Judge<'_> {
         if was_free && self.key.has_held_other_key {
             return None;
         }
+        let had_live_holder = occupant.released_at >= copy.first.at;
+        if let Some(renewal) =
+            occupant.renewed_after_denial.filter(|_| cause == Cause::BlockedByOlderKey)
+        {
+            let lines = [(mark, meaning), (renewal, Meaning::RenewedAnother)];
+            return (!had_live_holder).then(|| self.denied(Cause::RenewedByWaiters, copy, &lines));
+        }
         let others = &self.key.other_keys;
         let clue = match (cause, meaning) {
             (Cause::BlockedByOlderKey, Meaning::Inspected) => Some(Clue::Unattended),
@@ -49,7 +56,6 @@ impl Judge<'_> {
             }
             _ => None,
         };
-        let had_live_holder = occupant.released_at >= copy.first.at;
         (cause == Cause::KeyHoldsData || !had_live_holder).then(|| Incident {
             is_seen: cause == Cause::NoTtl,
             clue,
@@ -83,46 +89,5 @@ impl Judge<'_> {
         // release is the application's, and so is any that looks up its token with `HEXISTS`.
         let is_clear_on_one_server = self.quorum == 1 && (is_late || is_of_hash_lock);
         is_clear_on_one_server || (!self.key.habits.cleans_up && is_unlike_clean_up)
-    }
-
-    /// Whether this attempt closely follows denied ones with its token, each of which was released. That is the retry
-    /// loop of a library, which expects those releases to fail.
-    pub(crate) fn is_retry_after_clean_up(&self) -> bool {
-        let Denials { count, since } = self.lease.denials;
-        let is_prompt_retry = |copy: &NodeLease| {
-            copy.unreleased_attempts == 0
-                && copy.first.at - since < i64::from(count) * MAX_RETRY_PAUSE
-        };
-        count > 0 && self.lease.copies.iter().any(is_prompt_retry)
-    }
-
-    /// Notes a client that has given up waiting for the lock: this was the last of several denied attempts with its
-    /// token, and the log goes on for more than twice the usual pause without another.
-    fn contention(&self) -> Option<Incident> {
-        let Denials { count: earlier, since } = self.lease.denials;
-        let copy = self.lease.copies.iter().find(|copy| copy.has_attempt)?;
-        let token = self.lease.token.reveal();
-        // Different clients that store the time may have the same value by chance.
-        let is_time = Timestamp::of(token, copy.first.at).is_some();
-        let is_last = || self.leases.latest(self.lease.key, token) == Some(self.id);
-        if is_time || earlier + 1 < MIN_DENIALS || !is_last() {
-            return None;
-        }
-        let node = self.node(copy);
-        let pause = (copy.first.at - since) / i64::from(earlier);
-        let is_overdue = node.stats.last - copy.first.at > (2 * pause).max(CLEAN_UP_WITHIN);
-        (is_overdue && !self.may_sleep_until_release(copy) && !node.has_gap_after(copy.first))
-            .then(|| self.denied(Cause::Contention, copy, &[]))
-    }
-
-    /// Whether a denied client may still be waiting, although it has stopped trying. A waiter that is notified of
-    /// releases sleeps while the holder that denied it keeps the key, for up to that holder's TTL.
-    fn may_sleep_until_release(&self, attempt: &NodeLease) -> bool {
-        let holder = self.key.holder.and_then(|id| self.leases.all.get(id));
-        holder.and_then(|holder| holder.at(attempt.first.node)).is_some_and(|holder| {
-            holder.is_stored()
-                && holder.first.at < attempt.first.at
-                && self.node(attempt).stats.last - attempt.first.at < holder.ttl
-        })
     }
 }

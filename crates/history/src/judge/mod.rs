@@ -25,6 +25,7 @@ mod loss;
 mod second_release;
 mod summary;
 mod vacancy;
+mod wait;
 
 use crate::NEVER;
 use crate::cause::{Cause, Severity};
@@ -34,7 +35,6 @@ use crate::shadow::node::Node;
 use crate::shadow::state::{Certainty, HolderCommand, Key, Lease, LeaseId, Leases, NodeLease};
 
 pub(crate) struct Judge<'a> {
-    id: LeaseId,
     pub(crate) lease: &'a Lease,
     pub(crate) key: &'a Key,
     leases: &'a Leases,
@@ -69,7 +69,7 @@ impl<'a> Judge<'a> {
         };
         let is_held =
             lease.had_majority && lease.stored_copies().filter(was_granted).count() >= quorum;
-        Judge { id, lease, key, leases, nodes, roles, voters, quorum, is_held }
+        Judge { lease, key, leases, nodes, roles, voters, quorum, is_held }
     }
 
     /// All that went wrong with the lease. A check is skipped only if what it finds would be a mere consequence of an

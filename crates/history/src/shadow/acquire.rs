@@ -1,18 +1,15 @@
 //! Attempts to acquire a lock: which lease they begin, and whether they succeed.
 
-use super::signs::Sign;
 use super::slot::{KeyView, Source};
 use super::state::{
-    CLEAN_UP_WITHIN, Certainty, Denials, HolderCommand, LastAttempt, Lease, LeaseId, NodeLease,
-    TOLERANCE, Waiter,
+    CLEAN_UP_WITHIN, Certainty, HolderCommand, LastAttempt, Lease, LeaseId, NodeLease, TOLERANCE,
 };
+use crate::NEVER;
 use crate::classify::roles::PLAIN;
 use crate::classify::{Claim, Form, Outcome};
 use crate::client::Client;
-use crate::{NEVER, fingerprint};
 
-/// An attempt belongs to a lease that other nodes have seen end at most this long ago. This is also the longest mean
-/// pause between attempts that counts as polling.
+/// An attempt belongs to a lease that other nodes have seen end at most this long ago.
 const MAX_DELAY: i64 = 1_000_000;
 /// A client that has not tried for this long, or for a TTL if that is longer, has stopped waiting.
 const MAX_RETRY_DELAY: i64 = 5_000_000;
@@ -20,7 +17,6 @@ const MAX_RETRY_DELAY: i64 = 5_000_000;
 const ACQUIRE_WITHIN: i64 = 100_000;
 /// Libraries renew fewer times than this within one TTL.
 const RENEWALS_PER_TTL: i64 = 5;
-const MAX_WAITERS: usize = 32;
 
 impl KeyView<'_> {
     /// Applies an attempt to acquire the lock: decides whether it is granted, finds or begins its lease, and records
@@ -42,7 +38,8 @@ impl KeyView<'_> {
             copy.first_client = source.client;
             copy.last_client = source.client;
             copy.ttl = claim.ttl.unwrap_or(NEVER);
-            self.carry_over_attempts(id, granted.is_some());
+            self.carry_over_attempts(id);
+            self.note_try(id, source.client, granted.is_some());
         } else if copy.is_stored() && granted.is_some() {
             self.note_reentry(id, source);
         }
@@ -54,9 +51,6 @@ impl KeyView<'_> {
         match granted {
             Some(certainty) => self.store(id, claim, certainty, mark),
             None => self.deny(id, claim, source, was_free),
-        }
-        if is_first {
-            self.note_wait(id, claim, source.client, granted.is_some());
         }
         let slot = self.slot();
         slot.attempts = slot.attempts.saturating_add(1);
@@ -87,30 +81,14 @@ impl KeyView<'_> {
     }
 
     /// Links a new attempt to the previous one with the same unique token, because a client may keep its token while it
-    /// retries. We carry over how many attempts were not released, since each may still get a clean-up, and how many
-    /// were denied in a row, since that shows a waiter.
-    fn carry_over_attempts(&mut self, id: LeaseId, is_granted: bool) {
-        let now = self.mark.at;
+    /// retries. We carry over how many attempts were not released, since each may still get a clean-up.
+    fn carry_over_attempts(&mut self, id: LeaseId) {
         let lease = &self.leases.all[id];
         let earlier = lease.earlier.filter(|_| lease.has_unique_token());
         let Some(earlier) = earlier.and_then(|id| self.leases.all.get(id)) else { return };
         let Some(copy) = earlier.at(self.mark.node) else { return };
         let (unreleased, client) = copy.unreleased_attempts_for_retry();
-        let follows_denial = earlier.stored_copies().count() < self.quorum
-            && now - copy.first.at <= max_retry_delay(copy.ttl);
-        let denials = match earlier.denials {
-            _ if !follows_denial => Denials::default(),
-            Denials { count: 0, .. } => Denials { count: 1, since: copy.first.at },
-            Denials { count, since } => Denials { count: count.saturating_add(1), since },
-        };
-        self.key.signs.has_had_waiter |= is_granted && denials.count > 1;
         self.key.habits.skips_clean_up |= unreleased > 1;
-        let is_polling =
-            denials.count > 1 && (now - denials.since) / i64::from(denials.count) <= MAX_DELAY;
-        if is_polling {
-            self.note_sign(Sign::Polled(id));
-        }
-        self.leases.all[id].denials = denials;
         let copy = self.copy(id);
         copy.unreleased_attempts = unreleased;
         copy.unreleased_client = client;
@@ -244,37 +222,13 @@ impl KeyView<'_> {
             problems.late_renewal = Some(HolderCommand { is_proved: false, ..late });
         }
     }
-
-    /// Measures how long clients wait for the lock. A denial begins or continues a wait, and a grant ends it. A waiter
-    /// is recognized by its token or its connection, since a retry may change either.
-    fn note_wait(&mut self, id: LeaseId, claim: Claim<'_>, client: Client, is_granted: bool) {
-        let now = self.mark.at;
-        if is_granted && self.slot().waiters.is_empty() {
-            return;
-        }
-        let is_unique = claim.token.len() >= crate::classify::MIN_UNIQUE_TOKEN;
-        let token = is_unique.then(|| fingerprint(claim.token));
-        let max_delay = max_retry_delay(claim.ttl.unwrap_or(NEVER));
-        let waiters = &mut self.slot().waiters;
-        waiters.retain(|waiter| now - waiter.last <= max_delay);
-        let index = waiters.iter().position(|waiter| {
-            (token.is_some() && waiter.token == token) || waiter.client == client
-        });
-        let since = index.map(|index| waiters.swap_remove(index).since);
-        if is_granted {
-            let waited = &mut self.leases.all[id].waited;
-            *waited = waited.or(since.map(|since| now - since));
-        } else if waiters.len() < MAX_WAITERS {
-            waiters.push(Waiter { client, token, since: since.unwrap_or(now), last: now });
-        }
-    }
 }
 
 impl NodeLease {
     /// What the next attempt with this token takes over: how many attempts still lack a release, and the connection of
     /// the last. The count starts again after a real hold, which is one that was renewed, or released too late for a
     /// clean-up.
-    fn unreleased_attempts_for_retry(&self) -> (u16, Client) {
+    pub(super) fn unreleased_attempts_for_retry(&self) -> (u16, Client) {
         let is_holders_release = |release: HolderCommand| {
             release.has_succeeded
                 && self.unreleased_attempts == 0

@@ -29,6 +29,7 @@ impl Occupant {
             denials: 0,
             denied_all_until: i64::MIN,
             released_at: i64::MIN,
+            renewed_after_denial: None,
             is_free: false,
             is_from_start: false,
         }
@@ -130,6 +131,7 @@ impl KeyView<'_> {
         **old = Occupant {
             denied_all_until: old.denied_all_until,
             released_at: old.released_at,
+            renewed_after_denial: old.renewed_after_denial,
             ..occupant
         };
     }

@@ -73,6 +73,7 @@ impl History {
         if concerns_lock {
             self.nodes[node].silences.note_last_is_on_lock();
         }
+        concerns_lock |= self.follow_waits(command, mark, source.client);
         self.retire_old_leases();
         concerns_lock
     }

@@ -33,6 +33,9 @@ pub(crate) struct Key {
     pub(crate) longest_hold: i64,
     /// Whether any client has renewed or released the key.
     pub(crate) has_had_holder: bool,
+    pub(crate) has_had_denial: bool,
+    /// When the key was last granted, or may have been renewed or removed.
+    pub(crate) served_at: i64,
     /// The other keys that a script has read when it was denied, although this one had no holder.
     pub(crate) other_keys: Vec<String>,
     /// Whether one of `other_keys` had a holder at that time, such as the readers of a read-write lock.
@@ -68,6 +71,10 @@ pub(crate) struct ClientHabits {
     pub(crate) crosses_hosts: bool,
     /// Whether clients release the key after an attempt that was denied.
     pub(crate) cleans_up: bool,
+    /// Whether a retry loop releases after each denial, as a library does that expects those releases to fail.
+    pub(crate) retries_after_clean_up: bool,
+    /// Whether a waiter has used the connection of a holder or of another waiter.
+    pub(crate) shares_connection: bool,
     /// Whether several clients use the same token.
     pub(crate) shares_token: bool,
     /// Whether a command without a token has renewed or deleted the key.

@@ -9,6 +9,7 @@ use super::second_release::SecondRelease;
 use super::silence::SilencePattern;
 use super::state::{CLEAN_UP_WITHIN, Certainty, KeyId, LeaseId, ROUND};
 use super::vacancy::Vacancy;
+use super::wait::Wait;
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::{Role, ScriptId};
 use crate::client::Client;
@@ -41,16 +42,8 @@ pub(crate) struct Lease {
     pub(crate) was_denied: bool,
     /// Whether the client came back when no majority had its token.
     pub(crate) is_lost: bool,
-    pub(crate) waited: Option<i64>,
-    pub(crate) denials: Denials,
-}
-
-/// The attempts with a lease's token that were denied just before it.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Denials {
-    pub(crate) count: u32,
-    /// The time of the first of these attempts.
-    pub(crate) since: i64,
+    /// The wait whose latest try this is.
+    pub(crate) wait: Option<Box<Wait>>,
 }
 
 impl Lease {
@@ -125,6 +118,8 @@ pub(crate) struct NodeLease {
     pub(crate) is_reentered: bool,
     /// Whether the last renewal has shortened the TTL: some releases leave the key for a minimum time.
     pub(crate) is_shortened: bool,
+    /// Whether a trim of the sorted set has removed it. Unlike the end of a TTL, that has an exact place in the log.
+    pub(crate) is_trimmed: bool,
     /// Whether we took an attempt for denied only because this copy seemed to have the key, or because the copy's own
     /// client has tried again.
     pub(crate) has_inferred_denial: bool,

@@ -5,6 +5,7 @@ use smallvec::SmallVec;
 
 use super::state::{KeyId, Lease, LeaseId};
 use crate::Map;
+use crate::client::Client;
 use crate::names::Token;
 
 /// The leases that are not judged yet.
@@ -13,6 +14,8 @@ pub(crate) struct Leases {
     pub(crate) all: SlotMap<LeaseId, Lease>,
     /// The latest lease, by the fingerprint of its key and token.
     pub(crate) by_token: Map<u64, LeaseId>,
+    /// The latest denied try on each connection. The lease may have been forgotten since.
+    pub(crate) by_waiter: Map<(KeyId, Client), LeaseId>,
     /// The latest leases, oldest first.
     pub(crate) recent: std::collections::VecDeque<LeaseId>,
     /// See [`Options::tokens_are_fresh`](crate::Options::tokens_are_fresh).

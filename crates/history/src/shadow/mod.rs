@@ -54,11 +54,13 @@ mod second_release;
 mod servers;
 mod signs;
 pub(crate) mod silence;
+mod sleep;
 mod slot;
 pub(crate) mod state;
 mod suspect;
 mod tokenless;
 pub(crate) mod vacancy;
+pub(crate) mod wait;
 
 use std::collections::VecDeque;
 

@@ -5,6 +5,8 @@ use std::collections::VecDeque;
 use super::connections::Connections;
 use super::pauses::Pauses;
 use super::silence::{MIN_STALL, Silences};
+use super::sleep::Sleepers;
+use super::state::LeaseId;
 use crate::cause::{Cause, Clue};
 use crate::client::Client;
 use crate::note::Note;
@@ -103,6 +105,11 @@ pub(crate) struct Node {
     pub(crate) pauses: Pauses,
     pub(crate) silences: Silences,
     pub(crate) connections: Connections,
+    /// The try of a waiter that the current request has made.
+    pub(super) current_try: Option<LeaseId>,
+    /// The latest try of any waiter, and its connection.
+    pub(super) last_try: Option<(LeaseId, Client)>,
+    pub(super) sleepers: Sleepers,
     stalls: VecDeque<(i64, i64)>,
     evictions: VecDeque<(i64, i64)>,
 }

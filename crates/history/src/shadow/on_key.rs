@@ -180,6 +180,10 @@ impl KeyView<'_> {
             self.key.cannot_explain(Reason::UnclearReply, mark.command(), mark);
         }
         let misdirected = self.apply(operation, source);
+        let is_read = matches!(operation, Operation::Check | Operation::Query(_));
+        if may_have_found_holder(operation, source) && !is_read {
+            self.key.served_at = self.key.served_at.max(mark.at);
+        }
         if self.key.leases == 0 {
             // A key is reported and forgotten with its last lease, so it needs at least one.
             self.new_lease(b"");

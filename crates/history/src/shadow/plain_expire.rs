@@ -6,7 +6,7 @@ use super::state::{CLEAN_UP_WITHIN, Certainty, LastAttempt, LeaseId, NodeLease, 
 use super::tokenless::was_deleted;
 use crate::NEVER;
 use crate::classify::roles::Role;
-use crate::report::Reason;
+use crate::report::{Meaning, Reason};
 use crate::verb::Verb;
 
 /// The `EXPIRE` that completes a `SETNX` follows within this time.
@@ -33,13 +33,15 @@ impl KeyView<'_> {
         if source.has_effect == Some(false) {
             self.remove_vanished(|_| true);
         }
-        if self.set_ttl_of_occupant(ttl, source) {
-            return;
-        }
         let attempt = self
             .slot()
             .last_attempt
             .filter(|last| last.lacks_ttl && mark.at - last.at < EXPIRE_WITHIN);
+        let follows_denial = attempt.is_some_and(|it| it.is_denied && it.client == source.client);
+        if self.set_ttl_of_occupant(ttl, follows_denial) {
+            self.slot().last_attempt.iter_mut().for_each(|last| last.lacks_ttl = false);
+            return;
+        }
         if let Some(attempt) = attempt.filter(|last| last.client == source.client) {
             self.slot().last_attempt.iter_mut().for_each(|last| last.lacks_ttl = false);
             if self.completes_denied_attempt(attempt, is_holder) {
@@ -61,20 +63,24 @@ impl KeyView<'_> {
         }
     }
 
-    /// Sets the TTL of a value that belongs to no lease, and returns whether the key has such a value. If the value is
-    /// a lock from before the log and the sender was not just denied, its holder is renewing it, so it is not stuck.
-    fn set_ttl_of_occupant(&mut self, ttl: i64, source: Source<'_>) -> bool {
-        let now = self.mark.at;
-        let is_from_denied = self.follows_denial(Some(source.client));
-        let Some(occupant) = self.slot().occupant.as_mut().filter(|occupant| now < occupant.until)
-        else {
-            return false;
-        };
-        occupant.until = (now + ttl).min(NEVER);
-        if occupant.is_from_start && !is_from_denied {
-            occupant.released_at = occupant.until;
+    /// Sets the TTL of a value that belongs to no lease, and returns whether the key is known to have such a value. If
+    /// it is a lock from before the log, its holder is renewing it, so it is not stuck. Only a command that
+    /// `follows_denial` of a `SETNX` on its connection is taken for the waiter's.
+    fn set_ttl_of_occupant(&mut self, ttl: i64, follows_denial: bool) -> bool {
+        let mark = self.mark;
+        let Some(occupant) = self.slot().occupant.as_mut() else { return false };
+        let (is_known, until) = (mark.at < occupant.until, (mark.at + ttl).min(NEVER));
+        let may_be_lease =
+            occupant.meaning != Meaning::DataStored && (is_known || occupant.denials > 0);
+        if may_be_lease && follows_denial {
+            occupant.renewed_after_denial = Some(mark);
+        } else if may_be_lease {
+            occupant.released_at = until;
         }
-        true
+        if is_known {
+            occupant.until = until;
+        }
+        is_known
     }
 
     /// Whether an `EXPIRE` belongs to the denied `SETNX` before it on its connection. If the holder shares that

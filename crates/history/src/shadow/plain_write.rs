@@ -154,6 +154,8 @@ impl KeyView<'_> {
         self.key.signs.is_data = true;
         if self.is_status_update(source) {
             for id in self.slot().holders.clone() {
+                // A later reply shows the new value, and must not look like that of another holder.
+                self.leases.replace_token(id, &value[..value.len().min(MAX_TOKEN)]);
                 ttl.into_iter().for_each(|ttl| self.copy(id).set_ttl(mark, ttl));
             }
             return self.note_sign(Sign::StatusStored);
@@ -175,6 +177,10 @@ impl KeyView<'_> {
         self.clear_key(&self.loss(Cause::Overwritten, source));
         let until = ttl.map(|ttl| mark.at + ttl).or(expires).unwrap_or(NEVER);
         self.remember_store(value, until);
+        // The holder of a lease from before the log may renew it like this.
+        if let Some(older) = self.slot().occupant.as_mut().filter(|it| it.is_from_start) {
+            older.released_at = mark.at;
+        }
         let occupant = Occupant::new(mark, Meaning::DataStored, until);
         // A write just after an attempt on another key may be guarded by that lock.
         self.set_occupant(Occupant { is_free: was_free && !source.follows_attempt, ..occupant });
@@ -182,12 +188,14 @@ impl KeyView<'_> {
 
     /// Whether a plain `SET` is the holder keeping its status in the value of its lock. That is harmless if no client
     /// compares the value, and we can tell only if the connection identifies the holder, as it does without a pool. The
-    /// key must also be named like a lock.
+    /// key must also be named like a lock, or by the user.
     fn is_status_update(&self, source: Source<'_>) -> bool {
         let habits = &self.key.habits;
         let is_value_compared = habits.checks_token || habits.is_watched;
         let is_from_holder = !habits.is_pooled && self.is_holder(source);
-        !is_value_compared && is_from_holder && says_lock(&self.key.name)
+        !is_value_compared
+            && is_from_holder
+            && (self.key.signs.is_chosen || says_lock(&self.key.name))
     }
 
     /// Applies a `GETSET` on a lock whose value is its deadline. The holder renews like that. A rival takes the lock

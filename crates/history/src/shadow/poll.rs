@@ -39,8 +39,7 @@ impl KeyView<'_> {
         let is_surely_lock =
             key.signs.is_chosen || (key.habits.checks_token && key.is_used_as_lock());
         if self.mark.verbs[0] == Some(Verb::Get) {
-            let mut waiters = key.slots[self.slot].waiters.iter();
-            let was_denied = waiters.any(|waiter| waiter.client == source.client);
+            let was_denied = self.leases.waiter(self.id, source.client).is_some();
             let reads_token =
                 (was_denied || key.habits.is_read_before_release) && key.is_used_as_lock();
             !self.is_holder(source) && (is_surely_lock || reads_token)
@@ -56,6 +55,7 @@ impl KeyView<'_> {
     /// has doubled.
     pub(super) fn poll(&mut self, source: Source<'_>) -> bool {
         let mark = self.mark;
+        self.note_look(source.client);
         let first = Polling { count: 0, since: mark.at, last: mark };
         let polling = self.slot().polling.get_or_insert_with(|| Box::new(first));
         if mark.at - polling.last.at > MAX_PAUSE {

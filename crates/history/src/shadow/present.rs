@@ -146,7 +146,7 @@ impl KeyView<'_> {
             |copy: &&NodeLease| copy.has_attempt && !copy.was_stored && copy.release.is_none();
         let Some(copy) = lease.at(self.mark.node).filter(is_denied) else { return };
         let is_prompt = copy.unreleased_attempts == 0 && now - copy.first.at < CLEAN_UP_WITHIN;
-        let has_waited = lease.denials.count > 0;
+        let has_waited = lease.wait.as_ref().is_some_and(|wait| wait.tries_with_token > 1);
         let former = self.former_holder(|other, copy| {
             other.token == lease.token && copy.may_come_back(now) && !self.key.habits.cleans_up
         });
@@ -243,7 +243,8 @@ impl KeyView<'_> {
             // The lease has ended, unless it expired just now, or a gap in the log hides a renewal.
             let has_only_expired =
                 copy.has_expired() && copy.release.is_none() && !copy.has_failed();
-            let may_be_alive = copy.problems().gap.is_some() || now - copy.expires < TOLERANCE;
+            let is_at_expiry = now - copy.expires < TOLERANCE && !copy.is_trimmed;
+            let may_be_alive = copy.problems().gap.is_some() || is_at_expiry;
             return (has_only_expired && may_be_alive).then_some(Certainty::Guessed);
         }
         // We have seen no grant, but only a holder renews. In a Redlock, it may have its majority without this node.

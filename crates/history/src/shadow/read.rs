@@ -201,6 +201,7 @@ impl KeyView<'_> {
                 !loss.is_own && (habits.checks_token || is_only_unchecked_deletion)
             }
             Some(loss) => !loss.is_exchange && !loss.is_own_flush(),
+            None if copy.is_trimmed => true,
             None => self.mark.at > copy.expires + TOLERANCE && !copy.is_shortened,
         };
         is_taken_away && !self.may_be_denied_reader(copy) && copy.problems().gap.is_none()

@@ -18,6 +18,7 @@ impl History {
     /// Judges all leases that are left, and returns the report. Unless every key is assumed to be a lock, a key that is
     /// only ever held for long is excused as that of a leader.
     pub fn finish(mut self) -> Report {
+        self.watch_holders_of_sleepers();
         while let Some(id) = self.open.pop_front().or_else(|| self.leases.recent.pop_front()) {
             self.retire(id);
         }

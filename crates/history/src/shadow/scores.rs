@@ -124,6 +124,7 @@ impl KeyView<'_> {
         let expires = (self.mark.at - overdue).max(last_write.at).min(self.mark.at - 1);
         let copy = self.copy(score.lease);
         copy.expires = expires;
+        copy.is_trimmed = true;
         copy.ttl = (expires - score.stored_at).max(TOLERANCE);
         copy.full_ttl = copy.ttl;
         // A plain `EXPIRE` renews the whole key, and may come from any holder.

@@ -293,6 +293,7 @@ impl KeyView<'_> {
         // What has failed before the lease had a majority has not cost it one.
         lease.is_lost &= lease.had_majority || is_learned_late;
         lease.had_majority = true;
+        self.key.served_at = self.key.served_at.max(mark.at);
         self.key.signs.grants = self.key.signs.grants.saturating_add(1);
         lease.predecessor = self.key.holder.replace(id);
         let both = lease.predecessor.map(|before| [id, before]);

@@ -4,9 +4,7 @@ use slotmap::new_key_type;
 use smallvec::SmallVec;
 
 pub(crate) use super::key::Key;
-pub(crate) use super::lease::{
-    Denials, Failure, Growth, HolderCommand, Lease, NodeLease, Sender, Suspect,
-};
+pub(crate) use super::lease::{Failure, Growth, HolderCommand, Lease, NodeLease, Sender, Suspect};
 pub(crate) use super::leases::Leases;
 use super::poll::Polling;
 use super::replaced::PlainStore;
@@ -64,7 +62,6 @@ pub(crate) struct Slot {
     pub(crate) polling: Option<Box<Polling>>,
     /// How many of the node's events have been applied to the key.
     pub(crate) known_events: usize,
-    pub(crate) waiters: Vec<Waiter>,
     /// If the key is a sorted set: the scores of its holders.
     pub(crate) scores: Vec<Score>,
     /// The latest values that were stored without `NX`, oldest first.
@@ -94,6 +91,8 @@ pub(crate) struct Occupant {
     /// Until when the value counts as a lease from before the log that has a live holder. Attempts until then were
     /// denied by an ordinary lease, and not by a stuck key.
     pub(crate) released_at: i64,
+    /// The latest command that has set the value's TTL, right after a denied attempt without one on its connection.
+    pub(crate) renewed_after_denial: Option<Mark>,
     /// Whether the key is known to have been free: before the data was stored, or while attempts are denied.
     pub(crate) is_free: bool,
     /// Whether a live capture has found the value before the first attempt.
@@ -109,14 +108,4 @@ pub(crate) struct LastAttempt {
     pub(crate) is_denied: bool,
     /// Whether the attempt has set no TTL, so that its client may send `EXPIRE` next.
     pub(crate) lacks_ttl: bool,
-}
-
-/// A client that was denied, and may try again.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Waiter {
-    pub(crate) client: Client,
-    /// The fingerprint of the waiter's token, if that is long enough to be unique.
-    pub(crate) token: Option<u64>,
-    pub(crate) since: i64,
-    pub(crate) last: i64,
 }

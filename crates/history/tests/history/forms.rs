@@ -41,7 +41,8 @@ fn clean(logs: &[String]) -> Report {
 
 fn marks(report: &Report) -> impl Iterator<Item = Mark> {
     let examples = report.findings.iter().flat_map(|finding| &finding.examples);
-    examples.flat_map(|example| &example.evidence).map(|evidence| evidence.mark)
+    let waits = report.keys.iter().flat_map(|key| &key.longest_wait);
+    examples.flat_map(|example| &example.evidence).chain(waits).map(|evidence| evidence.mark)
 }
 
 /// All that depends neither on the numbers of lines nor on the day.
@@ -57,7 +58,12 @@ fn essence(report: &Report) -> String {
         report.nodes.iter().map(|node| (node.requests, node.gaps, node.clock_offset)).collect();
     let marks: Vec<_> =
         marks(report).map(|mark| (mark.node, mark.at - origin, mark.command())).collect();
-    format!("{:?}\n{nodes:?}\n{marks:?}\n{:?}", found(report), report.keys)
+    let mut keys = report.keys.clone();
+    for key in &mut keys {
+        key.longest_wait.clear();
+        key.all_waits.silence = 0..key.all_waits.longest_silence();
+    }
+    format!("{:?}\n{nodes:?}\n{marks:?}\n{keys:?}", found(report))
 }
 
 /// Writes the time of each record anew, from its seconds and microseconds.

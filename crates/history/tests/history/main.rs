@@ -25,6 +25,7 @@ mod styles;
 mod symptoms;
 mod tokenless;
 mod vacancies;
+mod waits;
 
 use leasehold_history::monitor::Logs;
 use leasehold_history::{Cause, Options, Report};

@@ -41,6 +41,21 @@ proptest! {
 }
 
 #[test]
+fn a_trim_is_exact_however_close_the_lines_are() {
+    let attempt = |ms: u64| {
+        let (trim, score) = (EPOCH + ms - LIFETIME, EPOCH + ms);
+        format!("EVALSHA t 1 k $ | ZREMRANGEBYSCORE k -inf {trim} | ZCARD k | ZADD k {score} $")
+    };
+    let renewal = |ms: u64| {
+        format!("{ms} a EVALSHA r 1 k $ | ZSCORE k $ | ZADD k NX {} $ | PEXPIRE k 1000", EPOCH + ms)
+    };
+    let (first, renewals, second) = (attempt(0), [700, 1_500].map(renewal), attempt(1_501));
+    let steps = format!("0 a {first}; {}; 1501 b {second}; 1501 a ZREM k $", renewals.join("; "));
+    let causes = Vec::from_iter(report(&steps).findings.iter().map(|it| it.cause));
+    assert_eq!(causes, [Cause::ExpiresDespiteRenewals]);
+}
+
+#[test]
 fn a_trim_by_other_scores_than_times_is_unexplained() {
     let take = "EVALSHA t 1 k $ 60000 | ZCARD k | ZADD k 7 $ | PEXPIRE k 60000";
     let report = named(&format!("0 a {take}; 100 b ZREMRANGEBYSCORE k 0 9; 200 a ZREM k $"));
