@@ -80,6 +80,7 @@ mod test_copies;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_description;
 #[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_hangs;
 mod test_hazards;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_init;

@@ -545,6 +545,15 @@ fn requests_to_a_mock_are_held_and_shown_without_their_secrets() {
 
 #[test]
 #[ignore = "slow"]
+fn a_race_at_another_server_is_found_without_any_request_to_redis() {
+    let job = r"n=$(cat $LEASEHOLD_STATE/n); exec 3<>/dev/tcp/${PAY/://}
+        printf 'POST /charges HTTP/1.1\r\n' >&3; read <&3; echo $((n + 1)) >$LEASEHOLD_STATE/n";
+    let options = ["job", "--fail-fast", "--verify", "grep 2 $LEASEHOLD_STATE/n"];
+    Project::with_mock(|_| b"OK\n").test(&options, job).has("verify_failed", "found", "HELD: POST");
+}
+
+#[test]
+#[ignore = "slow"]
 fn it_does_not_matter_which_side_ends_a_tls_connection_first() {
     let project = Project::with_mock(|line| {
         if line.ends_with("soon") { b"\x17\x03\x03\0\x13close_notify______\n" } else { b"" }

@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::description::Described;
 use super::summary::{Entry, Summary, status_of, verdict_of};
 use super::table::{self, JsonCell};
+use crate::commands::diagnose::json::all_waits;
 use crate::exit::ExitStatus;
 
 #[derive(Serialize)]
@@ -45,6 +46,8 @@ struct Refusal<'a> {
     /// What has happened in an undisturbed run that has failed.
     timeline: Vec<Moment>,
     errors: &'a [ErrorReply],
+    /// If that run has not ended: who has each key, who waits for it, and the last requests.
+    hang: &'a [String],
 }
 
 #[derive(Serialize)]
@@ -55,6 +58,8 @@ struct Lock<'a> {
     ttl_ms: Option<i64>,
     renewal_interval_ms: Option<i64>,
     has_work: bool,
+    /// Those of one undisturbed run.
+    all_waits: serde_json::Value,
 }
 
 #[derive(Serialize)]
@@ -144,6 +149,7 @@ pub(super) fn of<'a>(summary: &Summary<'a>) -> Json<'a> {
         ttl_ms: lock.ttl.map(ms),
         renewal_interval_ms: lock.interval.map(ms),
         has_work: lock.has_work(),
+        all_waits: all_waits(&lock.waits),
     });
     Json {
         version: 1,
@@ -157,6 +163,7 @@ pub(super) fn of<'a>(summary: &Summary<'a>) -> Json<'a> {
             output: &results.output,
             timeline: moments(results.failed_run.as_ref().map(|run| &run.timeline)),
             errors: results.failed_run.as_ref().map_or(&[], |run| &run.errors),
+            hang: results.failed_run.as_ref().map_or(&[], |run| &run.hang),
         }),
         locks: locks.collect(),
         work: Work {

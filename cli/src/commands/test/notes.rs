@@ -117,6 +117,10 @@ impl Summary<'_> {
                 format!("not tested, because it is held only for a moment: {minor}; to test it, name it with --key")
             }));
         }
+        let is_said =
+            |why: &&String| self.entries.iter().any(|entry| entry.outcome.reason.starts_with(*why));
+        let unfollowed = self.results.profile.unfollowed.iter().filter(|_| !self.test.is_replay());
+        notes.extend(unfollowed.filter(|why| !is_said(why)).cloned());
         notes.extend(self.note_on_failovers());
         notes.extend(self.test.settings.virtual_time.then(|| {
             "time was virtual, but a database's own clock and the times of files were not"

@@ -9,14 +9,19 @@ use leasehold_processes::hooks::ending;
 
 use super::summary::Summary;
 
-/// The lines that show an undisturbed run which has failed: its timeline, and the errors that Redis has answered.
+/// The lines that show an undisturbed run which has failed: its timeline, the errors that Redis has answered, and where
+/// things stood if it did not end.
 pub(super) fn failed_run(results: &Results) -> Vec<String> {
     let Some(run) = &results.failed_run else { return Vec::new() };
-    let errors = run.errors.iter().map(|ErrorReply { command, error, count }| match count {
-        1 => format!("Redis answered {command} with: {error}"),
-        _ => format!("Redis answered {command} {count} times with: {error}"),
+    let errors = run.errors.iter().map(|ErrorReply { command, error, count, request }| {
+        let request = request.as_ref().unwrap_or(command);
+        match count {
+            1 => format!("Redis answered {request} with: {error}"),
+            _ => format!("Redis answered {request} {count} times with: {error}"),
+        }
     });
-    super::text::timeline(&run.timeline).into_iter().chain(errors).collect()
+    let hang = run.hang.iter().map(|sentence| format!("At the end, {sentence}"));
+    super::text::timeline(&run.timeline).into_iter().chain(errors).chain(hang).collect()
 }
 
 impl Summary<'_> {
@@ -34,7 +39,11 @@ impl Summary<'_> {
     pub(super) fn refusal(&self) -> Option<(String, &'static str)> {
         let single = "let the test connect to $REDIS_URL as to a single server without TLS, or to each of $REDIS_URLS";
         let keys = list(self.results.profile.skipped_keys.iter().cloned(), 3);
-        let guess = if keys.is_empty() { keys } else { format!("; {keys} may be one") };
+        let guess = match self.results.profile.unfollowed.first() {
+            Some(why) => format!("; {why}"),
+            None if keys.is_empty() => keys,
+            None => format!("; {keys} may be one"),
+        };
         let settings = &self.test.settings;
         let add_check = self.results.profile.more_evidence();
         let is_named = !settings.keys.is_empty();
@@ -67,16 +76,17 @@ impl Summary<'_> {
                         "fix that first; faults are played once the command succeeds",
                     ));
                 }
+                let steps =
+                    self.results.failed_run.as_ref().and_then(|run| run.unprotected.as_ref());
                 if self.may_have_found_cause() {
-                    let reason = format!("without any fault, the job ended with {end}");
+                    let mut reason = format!("without any fault, the job ended with {end}");
+                    reason.extend(steps.map(|steps| format!(", and {steps}")));
                     return Some((
                         reason,
                         "fix what was found; faults are played once the command succeeds",
                     ));
                 }
-                if let Some(steps) =
-                    self.results.failed_run.as_ref().and_then(|run| run.unprotected.as_ref())
-                {
+                if let Some(steps) = steps {
                     return Some((
                         format!("the undisturbed run ended with {end}, and {steps}"),
                         "if those need the lock, fix that first; faults are played once the command succeeds",
@@ -171,10 +181,11 @@ impl Summary<'_> {
                 "the lock is stored without a condition",
                 "fix that first; faults are played once the lock can deny a client",
             ),
-            Refusal::NoLock if is_named => (
-                "no lease of the named key could be followed, and no steps of work repeat",
-                add_check,
-            ),
+            Refusal::NoLock if is_named => {
+                let why = self.results.profile.unfollowed.first();
+                let why = why.map_or("no lease of the named key could be followed", String::as_str);
+                return Some((format!("{why}, and no steps of work repeat"), add_check));
+            }
             Refusal::NoLock => {
                 let reason = "no lock was seen, and no work that a second copy could wait for";
                 return Some((

@@ -281,9 +281,14 @@ impl<'a> Summary<'a> {
         self.results.profile.tested_locks()
     }
 
-    /// What was learned: up to `limit` locks, and the work.
+    /// What was learned: up to `limit` locks with their waits, and the work.
     pub(super) fn learned(&self, limit: usize) -> Vec<String> {
-        let mut lines: Vec<String> = self.locks().take(limit).map(describe).collect();
+        let mut lines = Vec::new();
+        for lock in self.locks().take(limit) {
+            lines.push(describe(lock));
+            lines
+                .extend(lock.waits.words().map(|waits| format!("without a fault, it had {waits}")));
+        }
         let more = self.locks().skip(limit).count();
         lines.extend((more > 0).then(|| format!("and {}", counted(more, "more lock"))));
         let work = &self.results.profile.work;

@@ -2,15 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use leasehold_history::words::duration;
 use leasehold_world::counted;
 
 use super::activity::Activity;
+use super::hang::standing;
 use super::timeline::{Moment, MomentKind, Timeline, condensed, describe};
 use crate::guesses::thresholds::OUTPUT_LAG;
 use crate::log::quoting::{masked, shortened};
-use crate::log::{ErrorReply, Event, Events, Log, Micros, Request};
+use crate::log::{End, ErrorReply, Event, Events, Log, Micros, Request, rounded};
 use crate::profile::Profile;
 use crate::profile::work::{Recogniser, Work, quoted};
+
+/// So many keys are described that are taken or wanted at the end of a run.
+const KEYS_OF_A_HANG: usize = 3;
 
 /// The evidence that comes with the refusal of a command that fails by itself.
 #[derive(Clone, Debug)]
@@ -20,13 +25,16 @@ pub struct FailedRun {
     pub errors: Vec<ErrorReply>,
     /// A sentence about the steps that no lease has covered, if there are any.
     pub unprotected: Option<String>,
+    /// If it has not ended: sentences about its last requests, who has each key, and who waits for it.
+    pub hang: Vec<String>,
 }
 
 impl FailedRun {
     /// `work` must not have been learned from the leases, since the steps without one matter here. `log` has the
     /// roles of the requests on locks, and only the `whole` one has the other requests.
     pub(crate) fn new(profile: &Profile, work: &Work, whole: &Log, log: &Log) -> FailedRun {
-        let leases = Activity::new(profile, log.of_copy(0)).ledger.leases;
+        let copy = Activity::new(profile, log.of_copy(0));
+        let leases = &copy.ledger.leases;
         let moment = |at, text: String| Moment::new(at, MomentKind::Program, text);
         let locks = BTreeSet::from_iter(log.requests().map(|(_, it)| &it.key));
         let requests =
@@ -63,8 +71,13 @@ impl FailedRun {
             errors: whole
                 .errors
                 .iter()
-                .map(|it| ErrorReply { error: masked(&it.error), ..it.clone() })
+                .map(|it| ErrorReply {
+                    error: masked(&it.error),
+                    request: it.request.as_deref().map(masked),
+                    ..it.clone()
+                })
                 .collect(),
+            hang: if log.end == End::TimedOut { hang(whole, &copy) } else { Vec::new() },
             unprotected: uncovered.first().map(|(_, event)| {
                 let all = counted(steps.len(), "step");
                 format!(
@@ -75,6 +88,17 @@ impl FailedRun {
             }),
         }
     }
+}
+
+fn hang(log: &Log, copy: &Activity<'_>) -> Vec<String> {
+    let requests = log.last_requests.iter().map(|(at, request)| {
+        format!("{} ({} ago)", shortened(request), duration(rounded(log.until - at)))
+    });
+    let requests = requests.reduce(|all, next| format!("{all}, {next}"));
+    let mut sentences = standing(std::slice::from_ref(copy), log.until);
+    sentences.truncate(KEYS_OF_A_HANG);
+    sentences.extend(requests.map(|requests| format!("its last requests: {requests}")));
+    sentences
 }
 
 /// The words for a request on a lock. If all attempts have failed, no lock is known, so any conditional write with an

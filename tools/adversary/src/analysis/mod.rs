@@ -8,6 +8,7 @@ pub(crate) mod denied;
 mod essentials;
 pub(crate) mod failed_run;
 pub(crate) mod footprint;
+pub(crate) mod hang;
 pub(crate) mod interleaving;
 pub(crate) mod ledger;
 pub(crate) mod observed;

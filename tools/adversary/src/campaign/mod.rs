@@ -38,13 +38,15 @@ mod unconditional;
 mod undisturbed;
 mod without_work;
 
+use std::collections::BTreeSet;
+
 use crate::inference::service::longest_ttl;
-use crate::inference::{Hints, with_roles};
+use crate::inference::{Hints, repeated, with_roles};
 use crate::log::{Log, Micros};
 use crate::oracles::judgement::judge;
 use crate::oracles::requirements::Program;
 use crate::profile::play::Play;
-use crate::results::{Outcome, Results, Scope, Verdict};
+use crate::results::{Outcome, Refusal, Results, Scope, Verdict};
 use crate::{Allowance, Growing, Harness, Hazard, PlanFile, Profile};
 use runner::Runner;
 pub use runner::{Player, Progress};
@@ -157,7 +159,13 @@ impl<'a, P: Player> Campaign<'a, P> {
     /// lease that expires despite its renewals, need no fault. So the findings of the undisturbed runs are reported
     /// even if the program was refused or the test was stopped.
     fn play_faults(&self, logs: &[Log], results: &mut Results) {
-        let profile = results.profile.clone();
+        let mut profile = results.profile.clone();
+        // Named work that comes without the lock usually casts doubt on `--work`. If the run fails, it may be why.
+        let has_failed = matches!(results.refusal, Some(Refusal::Failed(_))) && logs.len() > 1;
+        if has_failed && profile.work.problem.is_some() {
+            let named = repeated(logs, self.options.work.as_deref(), &BTreeSet::new());
+            profile.work = named.unwrap_or(profile.work);
+        }
         let mut undisturbed = Tally::default();
         let has_locks = profile.locks.iter().any(|lock| lock.lease_count() > 0);
         if has_locks {
@@ -269,7 +277,8 @@ impl<'a, P: Player> Campaign<'a, P> {
 /// the refusal tells the user why. Otherwise the user's own checks may have judged it without any known lock.
 fn nothing_to_play(results: &Results) -> Outcome {
     if results.refusal.is_none() && results.profile.locks.iter().all(|lock| !lock.is_chosen) {
-        Outcome::not_checked("no key was recognised as a lock", "")
+        let why = results.profile.unfollowed.first();
+        Outcome::not_checked(why.map_or("no key was recognised as a lock", String::as_str), "")
     } else {
         Outcome::not_checked("no scenario could be played", "")
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use leasehold_history::LockFailure;
 
-use crate::inference::{repeated, with_roles};
-use crate::log::{End, Events, Log};
+use crate::inference::{Hints, learn, repeated, with_roles};
+use crate::log::{End, Events, Log, calls};
 use crate::results::Refusal;
 use crate::{FailedRun, Profile, Work};
 
@@ -25,7 +25,8 @@ pub(super) fn of_runs(logs: &[Log]) -> Option<Refusal> {
     if let Some(deployment) = logs.iter().find_map(Log::expects).filter(|_| !has_requests) {
         return Some(Refusal::Expects(deployment));
     }
-    let has_connected = logs.iter().any(Log::has_connected);
+    let has_connected =
+        logs.iter().any(|log| log.has_connected() || calls(&log.entries).next().is_some());
     match logs.iter().find(|log| !log.has_succeeded()).map(|log| log.end) {
         Some(End::TimedOut) if !has_connected => Some(Refusal::NeverConnects),
         Some(end) => Some(Refusal::Failed(end)),
@@ -74,17 +75,17 @@ pub(super) fn error_reply(logs: &[Log]) -> Option<(String, Option<LockFailure>)>
         .min_by_key(|(_, cause)| cause.is_none())
 }
 
-/// What the run that has failed shows. Its steps are the lines that match the user's `regex`, or else those that repeat.
-pub(super) fn failed_run(
-    profile: &Profile,
-    regex: Option<&str>,
-    logs: &[Log],
-) -> Option<FailedRun> {
+/// What the run that has failed shows. Its steps are the lines that match the user's `--work`, or else those that repeat.
+/// A program that hangs has had no chance to release, so each key that it has taken on a condition is shown as a lock.
+pub(super) fn failed_run(profile: &Profile, hints: Hints<'_>, logs: &[Log]) -> Option<FailedRun> {
     let log = logs.iter().find(|log| !log.has_succeeded())?;
-    let work = match regex {
+    let (alone, none) = (std::slice::from_ref(log), BTreeSet::new());
+    let with_all_keys = (log.end == End::TimedOut)
+        .then(|| learn(alone, Hints { keys: &["*".to_owned()], ..hints }, &none));
+    let profile = with_all_keys.as_ref().unwrap_or(profile);
+    let work = match hints.work {
         Some(regex) => Work { regex: Some(regex.to_owned()), ..Work::default() },
-        None => repeated(std::slice::from_ref(log), None, &BTreeSet::new())
-            .unwrap_or_else(|| profile.work.clone()),
+        None => repeated(alone, None, &none).unwrap_or_else(|| profile.work.clone()),
     };
     Some(FailedRun::new(profile, &work, log, &with_roles(profile, log)))
 }

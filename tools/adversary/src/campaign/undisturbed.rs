@@ -55,8 +55,7 @@ impl<P: Player> Campaign<'_, P> {
         if results.refusal.is_some() && results.output.is_empty() {
             results.output = telling_output(logs);
             results.error_reply = refusal::error_reply(logs);
-            results.failed_run =
-                refusal::failed_run(&results.profile, self.options.work.as_deref(), logs);
+            results.failed_run = refusal::failed_run(&results.profile, self.hints(), logs);
         }
     }
 

@@ -9,7 +9,8 @@ use super::by_request;
 use crate::Hazard;
 use crate::guesses::template::mask;
 use crate::guesses::words::names_lock;
-use crate::log::{Effect, End, Hint, Log, Logged, NEVER, Request, Stored, Token, tokens};
+use crate::log::quoting::shortened;
+use crate::log::{Effect, End, Events, Hint, Log, Logged, NEVER, Request, Stored, Token, tokens};
 use crate::profile::{Lock, Source, Usage};
 
 /// The requests on one key in one run, from the one that created it on a condition.
@@ -142,6 +143,11 @@ fn lock(pattern: &str, group: &Group<'_>, logs: &[Log], scripts: &[&String]) -> 
             );
         }
     }
+    for signature in heartbeat_signatures(group) {
+        usages.entry(signature.to_owned()).and_modify(|usage| {
+            usage.renews |= std::mem::take(&mut usage.is_fixture);
+        });
+    }
     for signature in claim_signatures(group) {
         usages.entry(signature.to_owned()).and_modify(|usage| {
             usage.arms |= std::mem::take(&mut usage.renews);
@@ -179,16 +185,7 @@ fn lock(pattern: &str, group: &Group<'_>, logs: &[Log], scripts: &[&String]) -> 
     if !is_likely && !may_be_kept {
         return None;
     }
-    // Clients take such a key over once its deadline has passed, as it would have in a rival.
-    let mut stored = requests().filter_map(|request| request.after.as_ref());
-    if stored.any(|stored| stored.is_deadline && stored.expires == NEVER) {
-        return None;
-    }
-    // Dramatiq releases by counting down to 0, which looks like a renewal with a new value.
-    let changes = |request: &Request| {
-        request.is_conditional && matches!(request.effect(), Effect::Replaced | Effect::Counted)
-    };
-    if !is_released && requests().any(changes) {
+    if why_unfollowed(requests(), is_released).is_some() {
         return None;
     }
     // The holder of a shared lock would not keep the program out.
@@ -217,6 +214,72 @@ fn lock(pattern: &str, group: &Group<'_>, logs: &[Log], scripts: &[&String]) -> 
         usages,
         ..Lock::default()
     })
+}
+
+/// Why the leases of a key that is taken on a condition cannot be followed, as the end of a sentence about the key.
+fn why_unfollowed<'a>(
+    mut requests: impl Iterator<Item = &'a Request> + Clone,
+    is_released: bool,
+) -> Option<&'static str> {
+    // Clients take such a key over once its deadline has passed, as it would have in a rival.
+    let mut stored = requests.clone().filter_map(|request| request.after.as_ref());
+    if stored.any(|stored| stored.is_deadline && stored.expires == NEVER) {
+        return Some("has no TTL, but a deadline as its value");
+    }
+    // Dramatiq releases by counting down to 0, which looks like a renewal with a new value.
+    let changes = |request: &Request| {
+        request.is_conditional && matches!(request.effect(), Effect::Replaced | Effect::Counted)
+    };
+    (!is_released && requests.any(changes)).then_some("changes its value, and is never deleted")
+}
+
+/// For each of the `chosen` patterns that matches no lock: why not. The user must not be asked for it again.
+pub(super) fn unfollowed(logs: &[Log], chosen: &[String]) -> Vec<String> {
+    let mut sentences = Vec::new();
+    for pattern in chosen {
+        let pattern = std::slice::from_ref(pattern);
+        if find(logs, pattern).iter().any(|lock| lock.is_chosen) {
+            continue;
+        }
+        let is_named = matches_any(pattern);
+        let candidate = logs.iter().flat_map(candidates).find(|(key, _)| is_named(key));
+        let mut requests = logs.iter().flat_map(Events::requests).map(|(_, request)| request);
+        let written = requests.find(|request| request.is_write && is_named(&request.key));
+        let why = candidate.and_then(|(_, uses)| why_unfollowed(uses.into_iter(), false));
+        sentences.push(match written {
+            Some(Request { key, .. }) => format!(
+                "the leases of {} cannot be followed, because it {}",
+                shortened(key),
+                why.unwrap_or("is no string or hash that a conditional request creates")
+            ),
+            None => {
+                format!("--key {} matches no key that the program writes", shortened(&pattern[0]))
+            }
+        });
+    }
+    sentences
+}
+
+/// The requests that keep a held key by storing a new value without a condition, such as a count of heartbeats. Each
+/// follows a read of the key, or replaces what such a request has stored. A test that plants a rival does neither.
+fn heartbeat_signatures<'a>(group: &Group<'a>) -> BTreeSet<&'a str> {
+    let mut signatures = BTreeSet::new();
+    for (_, uses) in &group.keys {
+        let mut before: BTreeMap<usize, &Request> = BTreeMap::new();
+        for request in uses {
+            let replaces = !request.is_conditional
+                && request.effect() == Effect::Replaced
+                && request.after.as_ref().is_some_and(|after| after.expires < NEVER);
+            let is_prepared = before.insert(request.node, request).is_some_and(|before| {
+                !before.is_write
+                    || before.signature == request.signature && before.effect() == Effect::Replaced
+            });
+            if replaces && is_prepared {
+                signatures.insert(&*request.signature);
+            }
+        }
+    }
+    signatures
 }
 
 /// The requests that replace a marker with a result: each is the last to change its key, and no key is deleted.

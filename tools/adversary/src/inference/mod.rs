@@ -75,6 +75,7 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
         is_suite: test_runner::is_suite(hints.command, logs),
         read_then_written: early_reads::read_then_written(logs),
         checked_then_set: logs.iter().find_map(early_reads::checked_then_set).cloned(),
+        unfollowed: locks::unfollowed(logs, hints.keys),
         locks,
         skipped_keys: left_out(false),
         minor_locks: left_out(true),
@@ -132,6 +133,9 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
     let activities = analysed(&profile);
     for (index, lock) in profile.locks.iter_mut().enumerate() {
         measure(index, lock, &logs, &activities, &profile.work);
+        if let Some((log, run)) = with_reads.last().zip(activities.last()) {
+            lock.waits = samples::waits(index, log, run);
+        }
         lock.has_early_read = with_reads.iter().zip(&activities).any(|(log, run)| {
             run.leases(index).next().is_some_and(|lease| early_reads::has_early_read(log, lease))
         });

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use leasehold_history::Waits;
+
 use super::{median, service};
 use crate::Role;
 use crate::analysis::activity::Activity;
@@ -100,6 +102,22 @@ pub(super) fn measure(
         .leases()
         .max_by_key(|lease| (lease.ttl.is_some(), lease.is_released, lease.length))
         .and_then(|lease| lease.ttl);
+}
+
+/// The waits for the keys of a lock, as the lock history has them. That sees no output, so each step of work ends a time
+/// in which it has seen no life.
+pub(super) fn waits(lock: usize, log: &Log, run: &Activity<'_>) -> Waits {
+    let mut all = Waits::default();
+    for (_, waits) in log.waits.iter().filter(|(key, _)| run.tried_keys(lock).any(|it| it == key)) {
+        let steps = run.steps.iter().map(|step| step.at).filter(|at| waits.silence.contains(at));
+        let signs = Vec::from_iter(
+            [waits.silence.start].into_iter().chain(steps).chain([waits.silence.end]),
+        );
+        let silence =
+            signs.windows(2).map(|pair| pair[0]..pair[1]).max_by_key(|it| it.end - it.start);
+        all.merge(&Waits { silence: silence.unwrap_or_default(), ..*waits });
+    }
+    all
 }
 
 fn sample(lease: &Lease, steps: &[Micros], end: Micros) -> Sample {

@@ -56,6 +56,12 @@ pub struct Log {
     /// The errors that the servers have answered. Only in undisturbed runs.
     #[serde(default)]
     pub errors: Vec<ErrorReply>,
+    /// The latest different requests, each with its time, its command and its first key. Only in undisturbed runs.
+    #[serde(default)]
+    pub last_requests: Vec<(Micros, String)>,
+    /// The waits for each key that had any, by the lock history. Only in undisturbed runs.
+    #[serde(default)]
+    pub waits: Vec<(Key, leasehold_history::Waits)>,
     /// The keys that the lock history is sure are locks. Only in undisturbed runs.
     pub sure_locks: Vec<Key>,
     /// The texts of the scripts that the program has sent.
@@ -147,6 +153,9 @@ pub struct ErrorReply {
     pub command: String,
     pub error: String,
     pub count: usize,
+    /// The first such request with its keys and options, but without tokens or other values.
+    #[serde(default)]
+    pub request: Option<String>,
 }
 
 /// A finding of the lock history.

@@ -1,7 +1,7 @@
 //! A renewer ends with its job.
 //!
 //! - **Violated** if renewals go on for a TTL after the work has ended, after the release, after SIGTERM, or after
-//!   a grant whose caller had given up.
+//!   a grant whose caller had given up. Also if a forgotten lease is renewed while it denies the program's next job.
 //! - **Held** if undisturbed runs have renewed and released the lock without that.
 //! - **Unknown** if no renewal or no release was seen.
 
@@ -14,8 +14,8 @@ use crate::analysis::Run;
 use crate::analysis::activity::{Activity, WorkDone};
 use crate::analysis::ledger::Lease;
 use crate::analysis::recovery::end_of_faults;
-use crate::guesses::thresholds::{ENDLESS_RENEWALS, HIDDEN_WORK};
-use crate::log::{Effect, Events, Log, Request};
+use crate::guesses::thresholds::{ENDLESS_RENEWALS, HIDDEN_WORK, OUTPUT_LAG};
+use crate::log::{Effect, End, Events, Log, Request};
 use crate::profile::{Lock, Profile};
 use crate::{Fault, Hazard, Role};
 
@@ -36,7 +36,9 @@ impl Oracle for EndlessRenewer {
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         Vec::from_iter(match run.alone() {
             Some(_) if run.play.tests_only_recovery() => after_late_grant(run),
-            Some(copy) => after_work(run, copy).or_else(|| after_release(run.profile, copy)),
+            Some(copy) => after_work(run, copy)
+                .or_else(|| before_next_job(run, copy))
+                .or_else(|| after_release(run.profile, copy)),
             None => after_sigterm(run),
         })
     }
@@ -73,6 +75,42 @@ fn after_work(run: &Run<'_>, copy: &Activity<'_>) -> Option<Violation> {
         "one lease was renewed {times} until the program ended, but all others were released"
     );
     Some(Violation::new(Hazard::RenewerNeverStops, lease.last_grant(), &lease.key, text))
+}
+
+/// Reports a lease that an undisturbed job has forgotten, and that has turned its own next job away. That shows at any
+/// TTL, also if it is too long for several renewals. The job must have released other leases of the lock, and must have
+/// exited without a further step. Without a renewal since the denial, only the key is known to be left.
+fn before_next_job(run: &Run<'_>, copy: &Activity<'_>) -> Option<Violation> {
+    let is_judged =
+        run.play.plan.is_plain() && matches!(run.log.end, End::Exited(_)) && !run.profile.is_suite;
+    let mut leases = copy.ledger.leases.iter().enumerate();
+    leases.find_map(|(index, lease)| {
+        let is_left = is_judged
+            && lease.let_go.is_none()
+            && !lease.is_released
+            && lease.covers(run.log.until);
+        let releases_others = || copy.leases(lease.lock).any(|other| other.let_go.is_some());
+        (is_left && releases_others()).then_some(())?;
+        let last_step = copy.steps_of(index).last().unwrap_or(lease.from);
+        let mut denials =
+            copy.attempts().filter(|it| it.request.key == lease.key && it.request.is_denied());
+        let denied =
+            denials.find(|it| it.at + OUTPUT_LAG > last_step.max(lease.from + OUTPUT_LAG))?.at;
+        let (hazard, state) = if lease.last_grant() > denied {
+            (Hazard::RenewerNeverStops, "was still renewed")
+        } else {
+            (Hazard::KeyLeft, "was never released")
+        };
+        let text = format!(
+            "one lease {state}, and denied the program's own next try; all others were released"
+        );
+        let remedy =
+            "Release the lock and stop its renewer on every path, also after an exception.";
+        Some(
+            Violation::new(hazard, denied.max(lease.last_grant()), &lease.key, text)
+                .advising(Some(remedy.to_owned())),
+        )
+    })
 }
 
 /// Whether the renewer of a lease has outlived its job. The lease was never released although others of its lock were,
@@ -225,5 +263,21 @@ mod tests {
         );
         case.held("0 acquire, 1000 release, 1100..1500 renew, 3300 exit 0");
         Case::silent(Hazard::RenewerNeverStops).unknown("0 acquire", "no renewal was seen");
+    }
+
+    #[test]
+    fn a_forgotten_lease_that_denies_the_next_job_needs_no_fault_at_any_ttl() {
+        for ttl in [2_000, 30_000, 3_600_000] {
+            let run = |then| {
+                format!(
+                    "0 acquire, 100 release, 200 acquire ttl={ttl}, 300 work, 400..900 acquire{then}, 1000 exit 0"
+                )
+            };
+            Case::new(Hazard::KeyLeft).violated(&run(""), "own next try");
+            let case = Case::new(Hazard::RenewerNeverStops);
+            case.violated(&run(", 850 renew"), "own next try");
+            case.held(&run(", 850 renew, 980 work"));
+            case.held(&run(", 850 renew, 950 release"));
+        }
     }
 }

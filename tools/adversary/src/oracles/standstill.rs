@@ -14,6 +14,7 @@ use leasehold_history::words::{duration, list};
 use super::deadlock::is_message_held;
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
+use crate::analysis::hang::standing;
 use crate::analysis::interleaving::Interleaving;
 use crate::log::quoting::shortened;
 use crate::log::{
@@ -40,10 +41,9 @@ impl Oracle for AllWait {
         // A timeout or a disturbance that we have caused may have left the lock taken.
         let was_upset = interleaving.disturbed.is_some()
             || log.time_of(|it| matches!(it, Event::GaveUp)).is_some();
-        if profile.harness.waits_when_idle()
-            || was_upset
-            || interleaving.admission == Admission::Serial
-        {
+        let is_serial_run =
+            interleaving.admission == Admission::Serial && interleaving.held.is_none();
+        if profile.harness.waits_when_idle() || was_upset || is_serial_run {
             return None;
         }
         let since = last_progress(run);
@@ -55,8 +55,13 @@ impl Oracle for AllWait {
         {
             return None;
         }
-        let left =
-            Vec::from_iter((0..run.copies.len()).filter(|copy| interleaving.exit(*copy).is_none()));
+        // If the copies take turns, the next has not begun while the threads of the first wait for each other.
+        let has_begun = |copy: usize| {
+            interleaving.admission != Admission::Serial || run.copies[copy].admission().is_some()
+        };
+        let left = (0..run.copies.len())
+            .filter(|copy| has_begun(*copy) && interleaving.exit(*copy).is_none());
+        let left = Vec::from_iter(left);
         // A single waiter may rightly wait for a key that an earlier copy has left to expire, however long that takes.
         let awaits_expiry =
             standstill.shortest_ttl.is_some_and(|ttl| ttl <= profile.patience || left.len() == 1);
@@ -73,7 +78,9 @@ impl Oracle for AllWait {
                 ("all copies have", REMEDY)
             };
             let how = list(BTreeSet::from_iter(waits.into_iter().map(|(_, how)| how)), 3);
-            let text = format!("{who} waited for Redis for {}: {how}", duration(log.until - since));
+            let mut text =
+                format!("{who} waited for Redis for {}: {how}", duration(log.until - since));
+            text.extend(standing(&run.copies, log.until).first().map(|key| format!("; {key}")));
             Violation::new(Hazard::LockOrderDeadlock, log.until, "", text)
                 .advising(Some(remedy.to_owned()))
                 .on(Basis::Requests)

@@ -129,6 +129,9 @@ pub struct Lock {
     /// Another key that the request which acquires the lock names too, such as a queue of waiters.
     #[serde(skip)]
     pub(crate) further_key: Option<Key>,
+    /// The waits for it in one undisturbed run. A step of work counts as a sign of life too.
+    #[serde(skip)]
+    pub waits: leasehold_history::Waits,
     /// What two copies have shown.
     #[serde(rename = "company")]
     pub(crate) exclusion: Exclusion,

@@ -32,6 +32,9 @@ pub struct Profile {
     pub skipped_keys: Vec<String>,
     /// The patterns of the locks that a service holds only for a moment, beside the one that it works under.
     pub minor_locks: Vec<String>,
+    /// For each pattern of `--key` whose leases cannot be followed: a sentence that says why.
+    #[serde(skip)]
+    pub unfollowed: Vec<String>,
     /// Whether a test runner runs the program.
     #[serde(default)]
     pub(crate) is_suite: bool,

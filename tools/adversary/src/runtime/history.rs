@@ -2,11 +2,14 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::ops::Range;
 use std::rc::Rc;
 
 use leasehold_history::monitor::{Item, Parser};
 use leasehold_history::words::key_name;
-use leasehold_history::{Assumption, Cause, Event, History, Note, Options, Reply, Request, advice};
+use leasehold_history::{
+    Assumption, Cause, Event, History, Note, Options, Reply, Request, Waits, advice,
+};
 use leasehold_rig::proxy::resp;
 use redis::Value;
 use tokio::net::unix::OwnedWriteHalf;
@@ -108,7 +111,13 @@ impl Monitor {
         });
         let sure = report.keys.iter().filter(|key| key.is_confirmed);
         let sure_locks = sure.map(|key| key_name(&key.key, key.database)).collect();
-        Log { logged: logged.collect(), sure_locks, ..Log::default() }
+        let waited = report.keys.iter().filter(|key| key.all_waits.count() > 0);
+        let waits = waited.map(|key| {
+            let Range { start, end } = key.all_waits.silence;
+            let silence = start - self.epoch..end - self.epoch;
+            (key_name(&key.key, key.database), Waits { silence, ..key.all_waits })
+        });
+        Log { logged: logged.collect(), waits: waits.collect(), sure_locks, ..Log::default() }
     }
 }
 

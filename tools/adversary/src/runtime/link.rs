@@ -26,7 +26,7 @@ use super::origin::{Asked, Ports, before_reply};
 use super::proxy::Proxy;
 use super::request::{Received, script_signature};
 use crate::guesses::template::mask;
-use crate::log::{Call, Event, MS, Micros, Request};
+use crate::log::{Call, Event, MS, Micros, Request, SUBSCRIPTIONS};
 use crate::scheduler::{Decision, Outage, Point};
 use inbox::Inbox;
 use recall::Recall;
@@ -186,6 +186,9 @@ impl Link {
             spawn_local(cron::restore(Rc::clone(&proxy.nodes), self.node));
         }
         let mut subjects = self.subjects(&received, access);
+        if proxy.profile.borrow().is_none() {
+            self.note_last(&received, &subjects, blocks);
+        }
         if proxy.logs_calls.get() {
             proxy.read_output();
             subjects.call = self.call(&received, &subjects).await?.map(Box::new);
@@ -213,6 +216,18 @@ impl Link {
         before_reply(asked).await;
         self.answer(&recorded);
         Ok(())
+    }
+
+    /// Remembers a request that uses a key or waits for a signal, in case the program hangs after it.
+    fn note_last(&self, received: &Received, subjects: &Subjects, blocks: bool) {
+        let list = received.commands.first().and_then(|words| words.get(1)).filter(|_| blocks);
+        let key = subjects.names.first().or(list).map(|key| String::from_utf8_lossy(key));
+        let request = match key {
+            Some(key) => format!("{} {key:.200}", received.signature),
+            None if SUBSCRIPTIONS.contains(&&*received.verb) => received.verb.clone(),
+            None => return,
+        };
+        self.proxy.seen.borrow_mut().note_last(self.proxy.now(), request);
     }
 
     /// Gives a request its ID if a timeline may show it, and keeps it waiting if its origin is wanted.

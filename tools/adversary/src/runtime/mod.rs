@@ -12,6 +12,7 @@ mod origin;
 mod parking;
 mod permanence;
 mod proxy;
+mod rejections;
 mod request;
 mod stand_in;
 mod standstill;
@@ -263,6 +264,7 @@ impl Runtime {
         }
         let scripts = proxy.seen.borrow().scripts.values().cloned().collect();
         let errors = std::mem::take(&mut proxy.seen.borrow_mut().errors);
+        let last_requests = std::mem::take(&mut proxy.seen.borrow_mut().last_requests);
         let history = proxy.monitor.take().map(|monitor| monitor.finish(until));
         let has_crash = entries
             .iter()
@@ -276,6 +278,7 @@ impl Runtime {
             end,
             scripts,
             errors,
+            last_requests,
             traffic,
             has_expired_keys,
             standstill,

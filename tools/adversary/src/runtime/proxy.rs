@@ -8,7 +8,6 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::{Rc, Weak};
 
 use leasehold_rig::RigError;
-use redis::Value;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::task::spawn_local;
@@ -26,8 +25,8 @@ use crate::log::{ErrorReply, Event, Key, MS, Micros, NEVER, Request, Stored};
 use crate::profile::Profile;
 use crate::scheduler::{CopyState, Outage, RunState, Scheduler};
 
-/// So many different errors of a run are kept: the latest.
-const MAX_ERRORS: usize = 20;
+/// So many of the latest kinds of requests are kept.
+const LAST_REQUESTS: usize = 4;
 const BACKLOG: u32 = 1_024;
 /// The connections to its port count from here, so that they differ from the others of their server.
 const SECOND_SENTINEL: u32 = 1 << 27;
@@ -69,29 +68,16 @@ pub(super) struct Seen {
     /// The number of the latest request of each [kind](crate::RequestId).
     pub(super) counts: BTreeMap<u64, u32>,
     pub(super) errors: Vec<ErrorReply>,
+    /// See [`Log::last_requests`](crate::Log::last_requests).
+    pub(super) last_requests: Vec<(Micros, String)>,
 }
 
 impl Seen {
-    /// Counts the errors in the reply to a command. That of `EXEC` has a reply for each command of its transaction.
-    pub(super) fn note_errors(&mut self, command: &str, reply: &Value) {
-        let replies =
-            if let Value::Array(replies) = reply { replies } else { std::slice::from_ref(reply) };
-        for reply in replies {
-            let Value::ServerError(error) = reply else { continue };
-            // The arguments that a server quotes may be secret.
-            let details = error
-                .details()
-                .and_then(|text| text.split(", with args").next())
-                .unwrap_or_default();
-            let error = format!("{} {details:.300}", error.code());
-            let same = self.errors.iter_mut().find(|it| it.command == command && it.error == error);
-            if let Some(same) = same {
-                same.count += 1;
-            } else {
-                self.errors.drain(..usize::from(self.errors.len() == MAX_ERRORS));
-                self.errors.push(ErrorReply { command: format!("{command:.40}"), error, count: 1 });
-            }
-        }
+    /// Makes a request the latest, in place of an earlier one with the same text.
+    pub(super) fn note_last(&mut self, at: Micros, request: String) {
+        self.last_requests.retain(|(_, known)| *known != request);
+        self.last_requests.drain(..usize::from(self.last_requests.len() == LAST_REQUESTS));
+        self.last_requests.push((at, request));
     }
 }
 

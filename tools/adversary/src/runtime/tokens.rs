@@ -32,6 +32,11 @@ impl Tokens {
         self.recent.entry(key.to_owned()).or_default();
     }
 
+    /// Whether any key has had this value.
+    pub(super) fn is_known(&self, value: &[u8]) -> bool {
+        self.numbers.contains_key(value)
+    }
+
     pub(super) fn is_followed(&self, key: &str) -> bool {
         self.recent.contains_key(key)
     }

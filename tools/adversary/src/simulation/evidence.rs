@@ -4,8 +4,8 @@ use super::Program;
 use super::tests::Tested;
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
-use crate::log::HoldEnd;
-use crate::{Hazard, Headline, Layout, ProgramKind, Verdict};
+use crate::log::{HoldEnd, NEVER, SECOND};
+use crate::{Hazard, Headline, Layout, ProgramKind, Scope, Verdict};
 
 impl Program {
     /// A whole test without a file of its runs.
@@ -79,6 +79,18 @@ fn a_thread_that_forgets_a_shared_token_after_its_release_is_found() {
         program("unlock + forget").replaying(tested.plan()).tested().is_found(schedule, "");
         program("forget + unlock").replaying(tested.plan()).tested().is(Verdict::Clean, "");
     }
+}
+
+#[test]
+fn a_schedule_of_own_threads_that_hangs_is_a_finding_unless_the_key_will_expire() {
+    let deadlock = |ttl| {
+        let thread = "& token + lock + keep + sleep 70 + need + unlock + forget";
+        let program = Program::new(format!("{thread}, {thread}, join").leak()).succeeding();
+        let outcomes = program.with(|it| it.ttl = ttl).tested().results.outcomes;
+        outcomes.get(&(Hazard::LockOrderDeadlock, Scope::Program)).map(|it| it.reason.clone())
+    };
+    assert!(deadlock(NEVER).unwrap().contains("without a TTL"));
+    assert_eq!(deadlock(3_600 * SECOND), None);
 }
 
 #[test]

@@ -26,9 +26,18 @@ impl<P: Player> Search<'_, P> {
         if checks.is_empty() {
             return;
         } else if open_locks.is_empty() {
-            let reason = "no lock was recognised, so no control could show that the check can fail";
-            let hint = "if the program has a lock, name it with --key and add --lose-lock";
-            self.partly_checked.insert(0, (None, (reason.to_owned(), hint)));
+            let (why, hint) = match self.profile.unfollowed.first() {
+                Some(why) => (
+                    why.as_str(),
+                    "make sure that the check fails if you take the lock out of the program",
+                ),
+                None => (
+                    "no lock was recognised",
+                    "if the program has a lock, name it with --key and add --lose-lock",
+                ),
+            };
+            let reason = format!("{why}, so no control could show that the check can fail");
+            self.partly_checked.insert(0, (None, (reason, hint)));
             return;
         }
         let mut has_counted = false;

@@ -3,8 +3,10 @@
 use crate::analysis::Run;
 use crate::analysis::branches::{BranchRequest, branch_requests};
 use crate::analysis::footprint::{Footprint, SentRequest, sent_requests};
+use crate::analysis::hang::standing;
 use crate::analysis::interleaving::Interleaving;
 use crate::campaign::tally::Tally;
+use crate::log::quoting::shortened;
 use crate::log::{HoldEnd, Log, Micros, Scheduling};
 use crate::oracles::judgement::judge;
 use crate::oracles::once::printed_twice;
@@ -18,6 +20,8 @@ pub(super) struct Execution {
     pub(super) log: Log,
     /// Why the run does not count, if it does not.
     pub(super) void: Option<Void>,
+    /// If a copy has not ended: its last request, who has the key that matters most, and who waits for it.
+    pub(super) hang: Vec<String>,
     /// The findings of this run, and of the runs that have repeated it.
     pub(super) tally: Tally,
     /// The message of each of the user's checks that has failed, even if that is no finding.
@@ -89,6 +93,7 @@ impl Execution {
             footprint_of_waiters: during_hold.clone().filter(|_| !may_do_anything),
             footprint_while_denied: during_hold.filter(|_| were_kept_out),
             branch_requests: branch_requests(&interleaving, &sent),
+            hang: if void == Some(Void::Unfinished) { hang(&interleaving) } else { Vec::new() },
             void,
             tally,
             failures: failures.into_iter().flatten().collect(),
@@ -116,6 +121,16 @@ impl Execution {
     pub(super) fn has_finding(&self) -> bool {
         !self.tally.seen.is_empty()
     }
+}
+
+fn hang(interleaving: &Interleaving<'_>) -> Vec<String> {
+    let Run { copies, log, .. } = interleaving.run;
+    let left = (0..copies.len()).filter(|copy| interleaving.exit(*copy).is_none());
+    let last_requests = left.filter_map(|copy| {
+        let last = interleaving.entries_of(copy).filter_map(|entry| entry.event.call()).last()?;
+        Some(format!("copy {} last sent {}", copy + 1, shortened(&last.label)))
+    });
+    last_requests.chain(standing(copies, log.until).into_iter().take(1)).collect()
 }
 
 /// What the main command has used in a run, and what the command of `--other`, which is copy 1, has. A web server's

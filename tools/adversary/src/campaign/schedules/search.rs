@@ -201,8 +201,10 @@ impl<'a, P: Player> Search<'a, P> {
                 self.coverage.add_unreached(&execution.schedule)
             }
             Some(void) => {
-                let failures = execution.failures.iter();
-                let said: String = failures.map(|(_, it)| format!("; in that run, {it}")).collect();
+                let failures =
+                    execution.failures.iter().map(|(_, it)| format!("; in that run, {it}"));
+                let said: String =
+                    failures.chain(execution.hang.iter().map(|it| format!("; {it}"))).collect();
                 let reason = format!("{} ({}){said}", void.reason(), execution.schedule);
                 self.left_out.push((reason, void.hint()));
                 // The search goes on, since it may still find a race. But the user need not wait for its end to learn the remedy.

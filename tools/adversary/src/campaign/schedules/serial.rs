@@ -11,7 +11,7 @@ use crate::campaign::refusal::telling_output;
 use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::ROUNDS;
 use crate::inference::baseline::solo;
-use crate::log::{Admission, End, Event, Events, Log, REDIS, calls};
+use crate::log::{Admission, End, Event, Events, Log, calls};
 use crate::oracles::void::Void;
 use crate::profile::baseline::Baseline;
 use crate::results::Refusal;
@@ -27,7 +27,7 @@ impl<P: Player> Search<'_, P> {
         output: &mut Vec<String>,
     ) -> Result<Holds, Refusal> {
         let harness = &self.campaign.options.harness;
-        if calls(&first.entries).all(|call| call.server != REDIS) {
+        if calls(&first.entries).next().is_none() {
             return Err(Refusal::NoRequest);
         }
         let leaders = 0..=usize::from(harness.has_other);

@@ -14,6 +14,7 @@ use tokio::task::spawn_local;
 use super::outlet::Outlet;
 use crate::runtime::node::{Messages, Upstream, error_code};
 use crate::runtime::proxy::Proxy;
+use crate::runtime::rejections::Asked;
 use crate::runtime::request::Received;
 use crate::scheduler::Outage;
 
@@ -45,8 +46,8 @@ struct Pending {
     handling: Handling,
     /// The number of the request in the tap.
     number: Option<usize>,
-    /// The name of its command, while the program is learned.
-    verb: Option<String>,
+    /// Only while the program is learned.
+    asked: Option<Asked>,
 }
 
 /// What becomes of a reply.
@@ -137,7 +138,7 @@ impl Wire {
         self.write(
             b"DISCARD\r\n",
             Kind::Plain,
-            Pending { handling: Handling::Replace(error), number: None, verb: None },
+            Pending { handling: Handling::Replace(error), number: None, asked: None },
         );
         self.release();
         self.await_idle().await
@@ -184,8 +185,8 @@ impl Wire {
 
     fn send(&self, received: &Received, handling: Handling) {
         let number = self.proxy.tap.sends(self.node, self.link, received);
-        let verb = self.proxy.profile.borrow().is_none().then(|| received.verb.clone());
-        self.write(&received.bytes, received.kind, Pending { handling, number, verb });
+        let asked = self.proxy.profile.borrow().is_none().then(|| Asked::new(received));
+        self.write(&received.bytes, received.kind, Pending { handling, number, asked });
     }
 
     fn write(&self, bytes: &[u8], kind: Kind, pending: Pending) {
@@ -218,7 +219,7 @@ impl Wire {
         let pairing = &mut *self.pairing.borrow_mut();
         let received = pairing.received(&value);
         while pairing.take_unanswered().is_some() {}
-        let pairing::Received::Reply(Pending { handling, number, verb }) = received else {
+        let pairing::Received::Reply(Pending { handling, number, asked }) = received else {
             // A silent server tells nobody that a key has expired.
             if self.proxy.outage(self.node) != Some(Outage::Silent { publishes: false }) {
                 self.deliver(bytes);
@@ -226,7 +227,7 @@ impl Wire {
             return;
         };
         self.proxy.tap.replied(number, bytes, false);
-        verb.inspect(|verb| self.proxy.seen.borrow_mut().note_errors(verb, &value));
+        asked.inspect(|asked| self.proxy.seen.borrow_mut().note_errors(asked, &value));
         match handling {
             Handling::Pass(recorded) => {
                 self.proxy.amend(&recorded, |request| {
