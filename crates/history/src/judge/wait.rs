@@ -47,16 +47,15 @@ impl Judge<'_> {
         wait.sleep?.end_of_log(self.nodes)
     }
 
-    /// Notes a client that has given up after several tries. If they had different tokens, they must be those of a
-    /// retry loop of a lock whose clients are not known to share connections.
+    /// Notes a client that has given up after several tries with one token. Tries with different tokens may be separate
+    /// calls, so they only count as a wait.
     pub(super) fn contention(&self) -> Option<Incident> {
         let (wait, _) = self.wait().filter(|(_, end)| *end == WaitEnd::GaveUp)?;
         let copy = self.lease.copies.iter().find(|copy| copy.has_attempt)?;
         // Different clients that store the time may have the same value by chance.
         let is_time = Timestamp::of(self.lease.token.reveal(), copy.first.at).is_some();
-        let is_one_client = wait.is_loop() && !self.key.habits.shares_connection;
-        let tries = if is_one_client { wait.tries } else { wait.tries_with_token };
-        (tries >= MIN_DENIALS && !is_time).then(|| self.denied(Cause::Contention, copy, &[]))
+        (wait.tries_with_token >= MIN_DENIALS && !is_time)
+            .then(|| self.denied(Cause::Contention, copy, &[]))
     }
 
     /// Adds the wait that ends with this lease to those of its key. Returns its length if it has got the lock.

@@ -73,8 +73,6 @@ pub(crate) struct ClientHabits {
     pub(crate) cleans_up: bool,
     /// Whether a retry loop releases after each denial, as a library does that expects those releases to fail.
     pub(crate) retries_after_clean_up: bool,
-    /// Whether a waiter has used the connection of a holder or of another waiter.
-    pub(crate) shares_connection: bool,
     /// Whether several clients use the same token.
     pub(crate) shares_token: bool,
     /// Whether a command without a token has renewed or deleted the key.

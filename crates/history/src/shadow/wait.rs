@@ -55,11 +55,6 @@ impl Wait {
     pub(crate) fn pause(&self) -> Option<i64> {
         (self.last.at - self.first.at).checked_div(i64::from(self.tries) - 1)
     }
-
-    /// Whether the tries follow each other as quickly as those of a retry loop.
-    pub(crate) fn is_loop(&self) -> bool {
-        self.pause().is_some_and(|pause| pause < MAX_RETRY_PAUSE)
-    }
 }
 
 impl Leases {
@@ -104,8 +99,7 @@ impl KeyView<'_> {
             self.leases.note_waiter(id, client);
             self.node.pauses.discount(client);
         }
-        if let Some(wait) = &self.leases.all[id].wait {
-            self.key.habits.shares_connection |= wait.shares_connection;
+        if self.leases.all[id].wait.is_some() {
             self.node.current_try = Some(id);
         }
     }

@@ -35,8 +35,7 @@ fn a_wait_ends_with_its_grant_its_last_try_or_the_log() {
         let report = report(&format!("{HEALTHY}; 100 a lock; {tries}; {steps}"));
         assert_eq!(ends(&report), expected, "{steps}");
         assert_eq!(report.keys[0].waits.count, expected[0]);
-        let causes = Vec::from_iter(report.findings.iter().map(|it| it.cause));
-        assert_eq!(causes, Vec::from_iter((expected[1] > 0).then_some(Contention)));
+        assert!(report.findings.is_empty(), "{:?}", report.findings);
     }
 }
 
@@ -240,15 +239,16 @@ impl Scene {
 
 /// The first claim of a report that the truth refutes.
 fn false_claim(report: &Report, truth: &Truth) -> Option<String> {
-    let is_true = |cause, clue: &Option<Clue>| match cause {
+    let is_true = |cause, clue: &Option<Clue>| {
         // "Nobody renewed or released it", and "its holder has gone".
-        BlockedByOlderKey => {
-            !truth.is_attended || truth.has_expired && *clue != Some(Clue::Unattended)
-        }
-        NeverReleased => truth.has_expired,
-        LongHold => truth.is_attended,
-        Contention => truth.waits > truth.granted,
-        _ => false,
+        let has_gone = !truth.is_attended || truth.has_expired && *clue != Some(Clue::Unattended);
+        let claims = [
+            (BlockedByOlderKey, has_gone),
+            (NeverReleased, truth.has_expired),
+            (LongHold, truth.is_attended),
+            (Contention, truth.waits > truth.granted),
+        ];
+        claims.contains(&(cause, true))
     };
     let mut incidents = report.findings.iter().flat_map(|finding| &finding.examples);
     let incident = incidents.find(|it| !is_true(it.cause, &it.clue)).map(|it| format!("{it:?}"));
