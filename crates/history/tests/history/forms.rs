@@ -274,7 +274,9 @@ fn every_form_keeps_the_report_of_the_clean_log() {
                 continue;
             }
         };
-        for (mark, clean_mark) in marks(&reading.report).zip(marks(&expected)) {
+        // An expiry and the end of the log have no line.
+        let pairs = marks(&reading.report).zip(marks(&expected));
+        for (mark, clean_mark) in pairs.filter(|(_, clean_mark)| clean_mark.line > 0) {
             let node = usize::from(mark.node);
             let (name, number) = reading.layout.locate(mark, &reading.names[node]);
             let text = &files.iter().find(|file| file.0 == name).unwrap().1;
