@@ -284,7 +284,7 @@ pub struct KeyStats {
     pub waits: Spread,
     /// All waits, also those that did not get it.
     pub all_waits: Waits,
-    /// The timeline of the longest of them.
+    /// The timeline of the longest wait.
     pub longest_wait: Vec<Evidence>,
     /// Attempts that did not get it.
     pub denials: u64,

@@ -23,9 +23,9 @@ pub struct Waits {
     pub gave_up: u64,
     /// How many have no end in the log.
     pub open: u64,
-    /// The length of the longest.
+    /// The length of the longest wait.
     pub longest: i64,
-    /// How many leases have kept that one out.
+    /// How many leases have held the lock during the longest wait.
     pub holders_of_longest: u32,
     /// The longest time in which a waiter was kept out, while no holder renewed or sent anything on its connections.
     pub silence: Range<i64>,

@@ -58,7 +58,7 @@ struct Lock<'a> {
     ttl_ms: Option<i64>,
     renewal_interval_ms: Option<i64>,
     has_work: bool,
-    /// Those of one undisturbed run.
+    /// The waits for the lock in one undisturbed run.
     all_waits: serde_json::Value,
 }
 

@@ -14,7 +14,7 @@ use crate::log::{End, ErrorReply, Event, Events, Log, Micros, Request, rounded};
 use crate::profile::Profile;
 use crate::profile::work::{Recogniser, Work, quoted};
 
-/// So many keys are described that are taken or wanted at the end of a run.
+/// The report of a hang describes at most this many keys.
 const KEYS_OF_A_HANG: usize = 3;
 
 /// The evidence that comes with the refusal of a command that fails by itself.

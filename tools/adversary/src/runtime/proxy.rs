@@ -25,7 +25,7 @@ use crate::log::{ErrorReply, Event, Key, MS, Micros, NEVER, Request, Stored};
 use crate::profile::Profile;
 use crate::scheduler::{CopyState, Outage, RunState, Scheduler};
 
-/// So many of the latest kinds of requests are kept.
+/// How many different requests are remembered for the report of a hang.
 const LAST_REQUESTS: usize = 4;
 const BACKLOG: u32 = 1_024;
 /// The connections to its port count from here, so that they differ from the others of their server.

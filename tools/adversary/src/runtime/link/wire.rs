@@ -46,7 +46,7 @@ struct Pending {
     handling: Handling,
     /// The number of the request in the tap.
     number: Option<usize>,
-    /// Only while the program is learned.
+    /// The request itself, to show if it is rejected. It is kept only while the program is learned.
     asked: Option<Asked>,
 }
 
