@@ -544,7 +544,7 @@ beside the command. In a [description](description.md), that depends on the libr
 Some failures have other names in JSON, in the names of some saved files, and in the output of older versions. `explain` accepts all of them,
 and files and options that took them still do.
 
-The failures are grouped by their fix. A, B and C are clients that want the same lock.
+The failures are grouped by their fix. A, B and C are clients that want the same lock. Code is pseudo-code unless its language is named.
 ";
 
 const DEFECTS: &str = "\
@@ -553,6 +553,8 @@ const DEFECTS: &str = "\
 <!-- Generated from `leasehold explain --json` by cli/tests/cli/explain.rs. -->
 
 The tests of Leasehold's own client and model look for these. The [failures of your lock](../causes.md) have a page of their own.
+
+Unless your settings plant one of these defects, report it to Leasehold with the trace or the seed.
 ";
 
 fn section(entry: &Entry) -> String {
@@ -577,10 +579,13 @@ fn section(entry: &Entry) -> String {
         entry.remedy
     );
     if let Some((language, code)) = entry.language.as_ref().zip(entry.code.as_ref()) {
-        text += &format!("\nIn {language}:\n\n```text\n{code}\n```\n");
+        if language != "pseudo-code" {
+            text += &format!("\nIn {language}:\n");
+        }
+        text += &format!("\n```text\n{code}\n```\n");
     }
     if entry.in_recipes {
-        text += "\nThe [recipes](recipes.md) have this fix, in whole functions to copy.\n";
+        text += "\nThe [recipes](recipes.md) have this fix.\n";
     }
     text += &format!("\nFound by {}.", found_by.collect::<Vec<_>>().join(", "));
     if !entry.aliases.is_empty() {
@@ -601,6 +606,9 @@ fn the_generated_page_of_failures_is_up_to_date() {
     }
     assert_generated("docs/causes.md", &page);
     let mut page = DEFECTS.to_owned();
-    page.extend(ours.iter().map(|entry| section(entry).replacen("###", "##", 1)));
+    // Nearly all have this fix, which the introduction gives once.
+    let usual_fix = "\n**Fix.** Unless your settings plant this defect, report it to Leasehold with the trace or the seed.\n";
+    let sections = ours.iter().map(|entry| section(entry).replace(usual_fix, ""));
+    page.extend(sections.map(|text| text.replacen("###", "##", 1)));
     assert_generated("docs/internals/defects.md", &page);
 }

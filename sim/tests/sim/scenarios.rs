@@ -1,6 +1,6 @@
 //! Replays the hand-written traces in `tests/scenarios`: the interleavings of go-redsync #158, and
 //! some faults. Each must break exactly the expected properties and have the expected root causes.
-//! `docs/internals/root-causes.md` lists them.
+//! `docs/internals/root-causes.md` lists the interleavings.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -264,7 +264,7 @@ fn a_lease_whose_node_is_down_expires() {
 #[test]
 fn the_explanation_of_issue_158_has_the_stop_the_release_and_the_renewal() {
     let wanted = [
-        "6: the stop of c0/1 is accepted",
+        "6: c0 has finished its work under c0/1",
         "9: c0 sends the renewal of c0/1",
         "10: n0 runs the release of c0/1",
         "12: n0 runs the renewal sent in step 9: the key is missing",
@@ -323,7 +323,7 @@ fn every_interleaving_has_a_scenario_and_every_cause_occurs() {
     assert_eq!(shown, Cause::ALL.into_iter().collect());
 }
 
-/// The page lists every cause, and every scenario with its causes.
+/// The page lists every cause, and every numbered scenario with its causes.
 #[test]
 fn docs_causes_md_is_complete() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/internals/root-causes.md");
@@ -331,7 +331,7 @@ fn docs_causes_md_is_complete() {
     for cause in Cause::ALL {
         assert!(page.contains(&format!("| {} |", cause.name())), "{cause:?}");
     }
-    for name in scenarios() {
+    for name in scenarios().into_iter().filter(|name| name.starts_with(char::is_numeric)) {
         let row = page.lines().find(|line| line.contains(&format!("/{name}.trace)")));
         let row = row.unwrap_or_else(|| panic!("{name} is not on the page"));
         let causes: BTreeSet<Cause> =
