@@ -478,11 +478,8 @@ pub fn needless(names: &[String]) -> Option<String> {
 
 /// Says so if `trace` has fewer servers than the lock, which has `nodes`.
 pub fn fewer_servers(trace: &Trace, nodes: u8) -> Option<String> {
-    match trace.scope.config.nodes() {
-        shown if shown >= nodes => None,
-        1 => Some(format!("All {nodes} servers can act like this.")),
-        shown => Some(format!("All {nodes} servers can act like these {shown}.")),
-    }
+    let shown = trace.scope.config.nodes();
+    (shown < nodes).then(|| format!("Shown on {shown} of {nodes} servers; it can happen on all."))
 }
 
 /// What a verdict on this lock takes for granted.

@@ -101,7 +101,7 @@ impl Chain<'_> {
         let from = sent.unwrap_or(1);
         if self.failure.cause.may_involve_own_release() {
             let stop = self.last(reported, |event| *event == LogEvent::StopAccepted(value));
-            self.add(stop, || format!("the stop of {value:?} is accepted"));
+            self.add(stop, || format!("c{client} has finished its work under {value:?}"));
             let stall = self.last(from, |event| *event == LogEvent::RenewerPaused(client));
             let stall = stall.filter(|&stall| self.last_held().is_some_and(|held| held < stall));
             self.add(stall, || format!("c{client}'s renewal task is delayed"));

@@ -40,7 +40,7 @@ pub(crate) struct ShrinkArgs {
     /// Write the remaining steps to FILE
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     save: Option<PathBuf>,
-    /// Write a picture of them to FILE
+    /// Write a diagram of them to FILE
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     svg: Option<PathBuf>,
     /// Print JSON instead of text

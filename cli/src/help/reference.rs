@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use super::topics::{ENVIRONMENT, EXIT_CODES, TOPICS, Topic};
+use super::topics::{ENVIRONMENT, EXIT_CODES, FILE_ERROR, INVALID_FILE, PASSWORD, TOPICS, Topic};
 use super::{HELP_ALL, TASKS};
 use crate::command;
 
@@ -29,6 +29,8 @@ An option takes the same forms in every command that has it.
 | `A..B` | the seeds from A to B - 1; a seed is a number that decides the random faults of a run |
 | `FAILURE` | [the name of a failure](causes.md); for several, repeat the option or separate them by commas |
 | `PATTERN` | keys, where `*` is any text and `?` one character; for several, repeat the option |
+
+Put a password in the variable `REDISCLI_AUTH`, not in a URL: other users can see the arguments of a process.
 
 ## Output
 
@@ -145,7 +147,8 @@ fn section(command: &mut clap::Command, topic: &Topic) -> String {
             text += &table(&[heading.unwrap_or("Argument or option"), "Meaning"], rows);
         }
     }
-    for note in topic.notes {
+    // The page says once where passwords belong.
+    for note in topic.notes.iter().filter(|note| **note != PASSWORD) {
         match note.starts_with(' ') {
             true => writeln!(text, "\n```text\n{}```", textwrap::dedent(&format!("{note}\n"))),
             false => writeln!(text, "\n{}", markdown(note)),
@@ -171,10 +174,12 @@ fn page() -> String {
     );
     text += "\n## Exit codes\n\nAll commands but `run` and `status` share these codes.\n";
     text += &table(&["Code", "Meaning"], EXIT_CODES.iter().map(pair));
-    text += "\nThis is what they mean for each command, with the codes of `run` and `status`.\n";
+    text += "\nThis table adds what is particular to each command, and the codes of `run` and `status`.\n";
     let names = TASKS.iter().flat_map(|(_, names)| names.iter());
     let rows = names.flat_map(|name| {
-        topic(name).exit_codes.iter().enumerate().map(move |(index, code)| {
+        let codes = topic(name).exit_codes.iter();
+        let particular = codes.filter(|code| ![INVALID_FILE, FILE_ERROR].contains(code));
+        particular.enumerate().map(move |(index, code)| {
             [vec![if index == 0 { link(name) } else { String::new() }], pair(code)].concat()
         })
     });

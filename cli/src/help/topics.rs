@@ -46,12 +46,12 @@ pub(super) const ENVIRONMENT: &[(&str, &str)] = &[
 ];
 
 const INVALID: (&str, &str) = ("2", "an argument is invalid");
-const INVALID_FILE: (&str, &str) = ("2", "an argument or a file is invalid");
-const FILE_ERROR: (&str, &str) = ("4", "a file could not be read or written");
+pub(super) const INVALID_FILE: (&str, &str) = ("2", "an argument or a file is invalid");
+pub(super) const FILE_ERROR: (&str, &str) = ("4", "a file could not be read or written");
 
 const FINDS_SERVERS: &str = "The command finds all servers in REDIS_URLS, separated by commas, and \
     the first in REDIS_URL, or in REDIS_HOST and REDIS_PORT.";
-const PASSWORD: &str = "Put the password in the variable REDISCLI_AUTH, not in a URL: other users \
+pub(super) const PASSWORD: &str = "Put the password in the variable REDISCLI_AUTH, not in a URL: other users \
     can see the arguments of a process.";
 
 pub(super) const TOPICS: &[Topic] = &[

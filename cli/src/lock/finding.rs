@@ -121,7 +121,7 @@ impl Finding {
         // The replay of a seed ends with its command for real servers.
         let validated = trace.as_ref().filter(|_| self.seed_arguments.is_none());
         let lines = [
-            self.picture_file.as_ref().map(|file| format!("picture: {}", printable(file))),
+            self.picture_file.as_ref().map(|file| format!("diagram: {}", printable(file))),
             self.seed.map(|seed| format!("seed:    {seed}")),
             replayed.map(|run| format!("replay:  leasehold replay {run}")),
             validated.map(|run| format!("on real Redis: leasehold validate {run}")),

@@ -240,7 +240,7 @@ impl Outcome {
         }
         let claims = [
             (LockFailure::TwoHolders, "two holders"),
-            (LockFailure::RenewalAfterOwnRelease, "a false alarm after the release"),
+            (LockFailure::RenewalAfterOwnRelease, "a renewal error after the release"),
         ];
         let looked_for = self.looked_for();
         let has_left_out = self.cautions.iter().any(|it| it.id() == "left_out_of_the_model");

@@ -60,7 +60,7 @@ impl Kind {
         match self {
             Kind::Junit => "is not a JUnit report",
             Kind::Page => "is not a page",
-            Kind::Picture => "is not an SVG picture",
+            Kind::Picture => "is not an SVG image",
             Kind::Run => "is neither a trace nor a plan",
             Kind::Soak => "is not the report of a soak",
             Kind::New => "exists and is left as it is",

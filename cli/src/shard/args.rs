@@ -17,7 +17,7 @@ pub(crate) struct MergeArgs {
     pub(crate) seeds: Option<Seeds>,
     #[command(flatten)]
     pub(crate) output: Output,
-    /// For `check`: write the tables, failing runs and pictures to DIR, or to `reports`
+    /// For `check`: write the tables, failing runs and diagrams to DIR, or to `reports`
     #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports",
         conflicts_with_all = ["save", "seeds"])]
     #[arg(help_heading = RESEARCH)]

@@ -31,7 +31,7 @@ fn a_replay_ends_with_the_root_cause_and_the_steps_that_prove_it() {
     let wanted = "\
 Step 13: c0 reads \"lock already taken\".
     Cause: A renewal arrived after the release of the same lease. [renewal_after_own_release]
-         6  the stop of c0/1 is accepted
+         6  c0 has finished its work under c0/1
          9  c0 sends the renewal of c0/1
         10  n0 runs the release of c0/1
         12  n0 runs the renewal sent in step 9: the key is missing

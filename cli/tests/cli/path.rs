@@ -49,7 +49,7 @@ fn sim_leads_to_replay_and_that_to_validate_which_both_end_with_their_verdicts()
     let folder = readme_lock();
     let mut output = folder.ended("sim lock.toml").stdout;
     let expected = [
-        (1, "error: lock.toml still has", "failures=\"1\""),
+        (1, "error: lock.toml has", "failures=\"1\""),
         (0, "ok: the servers behaved", "failures=\"0\""),
     ];
     for (code, verdict, count) in expected {

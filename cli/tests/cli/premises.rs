@@ -162,7 +162,7 @@ fn a_backoff_that_ignores_the_stop_needs_a_join() {
 fn no_pass_denies_what_a_warning_beside_it_says() {
     let output = lock(&[HOME_MADE, JOINS, IN_TIME]).run("check lock.toml", 0);
     assert!(
-        output.contains("avoids this trap") && !output.contains("gives two holders"),
+        output.contains("rule this out in your code") && !output.contains("gives two holders"),
         "{output}"
     );
     lock(&[HOME_MADE, JOINS, IN_TIME, "found = ['two_holders']"]).expect(

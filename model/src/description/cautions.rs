@@ -202,7 +202,7 @@ impl Description {
         let risks = self.library.preset().risks.iter().map(|risk| Caution {
             name: "left out of the model",
             line: self.lines.library,
-            text: format!("the verdict assumes that your code avoids this trap: {risk}"),
+            text: format!("not in the model, so rule this out in your code: {risk}"),
         });
         self.assumed_values
             .iter()

@@ -218,7 +218,7 @@ impl Description {
                 match ends {
                     WorkEnds::AtExpiry => "work ends at expiry",
                     WorkEnds::OnFailure => "work ends when a renewal fails",
-                    WorkEnds::Never => "work ends only when it is done",
+                    WorkEnds::Never => "work goes on if the lock is lost",
                 }
             });
         let retries = |calls: &Calls| calls.retries_acquisition;

@@ -114,7 +114,7 @@ impl fmt::Display for AimedCoverage {
         let all = kinds * self.columns;
         writeln!(
             f,
-            "Aimed:   runs {runs}, cells {cells} of {all}, kinds of request {reached} of {kinds}"
+            "Aimed:   runs {runs}, kinds of request {reached} of {kinds}, pairs of request and fault {cells} of {all}"
         )?;
         if !self.faults.is_empty() {
             let counts =
@@ -123,7 +123,10 @@ impl fmt::Display for AimedCoverage {
         }
         let names = self.unreached(false);
         if !names.is_empty() {
-            writeln!(f, "         not reached, and only sent after a fault:")?;
+            writeln!(
+                f,
+                "         no fault has hit these requests, which only follow another fault:"
+            )?;
         }
         names.iter().try_for_each(|name| writeln!(f, "           {name}"))
     }

@@ -194,7 +194,7 @@ impl fmt::Display for FailedRun {
         if faults.is_empty() {
             writeln!(f, "It fails without any fault.")?;
         } else if self.is_reduced {
-            writeln!(f, "Faults that it needs ({} of {injected}):", faults.len())?;
+            writeln!(f, "Faults that reproduce it ({} of the {injected} injected):", faults.len())?;
         } else {
             writeln!(f, "Faults in this run:")?;
         }

@@ -99,7 +99,7 @@ impl Sim {
         self.run.spawn(async move { run.watch(Owner::Test, task).await })
     }
 
-    /// Opens a connection to the data server, to prepare and check the data. It meets no faults, and its
+    /// Opens a connection to the data server, to prepare and check the data. No fault affects it, and its
     /// requests take no time. The code under test needs one from [`Process::redis`] or `Process::redis_url`.
     ///
     /// Needs the feature `testing-data`.

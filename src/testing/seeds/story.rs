@@ -309,7 +309,7 @@ pub(super) fn describe(event: &Event, at_ms: u64) -> String {
         Event::HandsOver(key) => format!("hands over the lock {}", name(key)),
         Event::Expired { key, server } => {
             let key = shown(&String::from_utf8_lossy(key));
-            format!("had set the TTL of {key}, which has EXPIRED{}", on(*server))
+            format!("has not renewed {key} in time: the key has EXPIRED{}", on(*server))
         }
         Event::Works { resource, name, is_stale: false } => {
             format!("begins to work on {resource} as {name}")

@@ -123,7 +123,7 @@ fn a_seed_gives_the_same_report_everywhere_and_in_its_replay() {
     let expected = "\
 Seed 4 failed at 1.067 s: the test returned an error: an update was lost
 
-Faults that it needs (1 of 5):
+Faults that reproduce it (1 of the 5 injected):
   at 0.136 s: process 1 is cut off from nodes 1, 2 for 0.332 s
     (it has just sent renew counter; the fault ends 1 ms after another process has got the lock)
 

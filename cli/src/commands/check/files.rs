@@ -149,6 +149,6 @@ fn add_short_scope(outcome: &mut Outcome, searches: &[Searched]) {
             .short_scope
             .extend(verdict::unchecked_faults(searches.iter().map(|it| &it.settings)));
     } else {
-        outcome.short_scope.insert(0, format!("Searched {states}; --verbose says how."));
+        outcome.short_scope.insert(0, format!("Searched {states}; --verbose has the bounds."));
     }
 }

@@ -75,7 +75,7 @@ pub(crate) struct CheckArgs {
     /// Show everything: the steps and remedies of warnings, harmless findings, and all tables
     #[arg(long, short, help_heading = OUTPUT)]
     verbose: bool,
-    /// Save the steps and pictures of failures and warnings in DIR [default: only those of
+    /// Save the steps and diagrams of failures and warnings in DIR [default: only those of
     /// failures, in `counterexamples`]
     #[arg(long, value_name = "DIR", conflicts_with_all = ["write", "mutants", "sweep"])]
     #[arg(help_heading = OUTPUT)]
@@ -143,7 +143,7 @@ pub(crate) struct CheckArgs {
     /// Compare the results with those in FILE instead of the built-in ones
     #[arg(long, value_name = "FILE", help_heading = RESEARCH)]
     expected: Option<PathBuf>,
-    /// Write the tables, failing runs and pictures to DIR, or to `reports`
+    /// Write the tables, failing runs and diagrams to DIR, or to `reports`
     #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports")]
     #[arg(help_heading = RESEARCH)]
     write: Option<PathBuf>,

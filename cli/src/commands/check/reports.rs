@@ -76,7 +76,7 @@ pub(super) fn save<'a>(
     }
     Ok(paths.first().map(|path| {
         format!(
-            "Traces and pictures are in {}. To see one:\n    leasehold replay {}",
+            "Traces and diagrams are in {}. To see one:\n    leasehold replay {}",
             shell_word(folder),
             shell_word(path)
         )

@@ -217,7 +217,7 @@ impl Swept {
             report.heading(2, "How two clients get the lock, without the restart guard");
             let row = |(name, servers, fault, trace): (String, &str, &str, &Trace)| {
                 let steps = trace.steps.len().to_string();
-                let picture = format!("[picture]({kind}/{name}.svg)");
+                let picture = format!("[diagram]({kind}/{name}.svg)");
                 [servers.to_owned(), fault.to_owned(), steps, picture]
             };
             let header = ["servers", "fault", "steps", "shortest counterexample"];

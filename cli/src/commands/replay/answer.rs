@@ -129,12 +129,14 @@ impl Reply {
             // The general name of a violation covers its more precise ones.
             let covers =
                 |it: &Property| it.failure() == self.asked && it.failures().contains(&found);
+            // "Still" is for a changed lock, which the old run no longer fits.
+            let has = if self.search().is_some() { "still has" } else { "has" };
             let what = if found == self.asked || Property::ALL.iter().any(covers) {
-                format!("still has {}", found.id())
+                format!("{has} {}", found.id())
             } else if cause == Some(self.asked) {
-                format!("still has {asked}, the cause of {}", found.id())
+                format!("{has} {asked}, the cause of {}", found.id())
             } else if found == LockFailure::RenewalRecreatesKey {
-                format!("still has {asked} in the form of {}", found.id())
+                format!("{has} {asked} in the form of {}", found.id())
             } else {
                 format!("has {}, which can hide {asked}", found.id())
             };
@@ -172,7 +174,7 @@ impl Reply {
         if let Evidence::LostLease { seed } = self.evidence {
             return format!("Seed {seed} of `sim` shows it.");
         }
-        let Some(answer) = self.search() else { return "The same run still shows it.".to_owned() };
+        let Some(answer) = self.search() else { return "This run shows it.".to_owned() };
         let states: usize = answer.searches.iter().map(|search| search.states).sum();
         let parts = [
             (states > 0)

@@ -52,10 +52,10 @@ pub(crate) struct ReplayArgs {
     /// Stop searching after this time, such as 30s or 10m. The result is then marked TRUNCATED
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     timeout: Option<Duration>,
-    /// Also write a web page to FILE: what failed, why, a picture and the steps
+    /// Also write a web page to FILE: what failed, why, a diagram and the steps
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     html: Option<PathBuf>,
-    /// Also write a picture of the run to FILE
+    /// Also write a diagram of the run to FILE
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     svg: Option<PathBuf>,
     /// Also write the steps to FILE

@@ -103,7 +103,8 @@ fn a_cell_whose_event_never_comes_does_not_count() {
     };
     let coverage = alone(seeds(40).without(Partition).without(Pause), main).unwrap();
     // The test ends with its timeout, so only the two holds that end before that meet their event.
-    assert!(coverage.to_string().contains("cells 2 of 10, kinds of request 1 of 1"), "{coverage}");
+    let counts = "kinds of request 1 of 1, pairs of request and fault 2 of 10";
+    assert!(coverage.to_string().contains(counts), "{coverage}");
 }
 
 fn hold(until: Until) -> Column {

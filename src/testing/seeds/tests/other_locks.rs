@@ -148,5 +148,5 @@ fn a_failure_without_faults_shows_the_expiry() {
         sleep(ms(100)).await;
         if data.exists("lock").await? { Ok(()) } else { Err("lost".into()) }
     };
-    assert_fails(alone(seeds(1), main), "lock, which has EXPIRED");
+    assert_fails(alone(seeds(1), main), "lock in time: the key has EXPIRED");
 }

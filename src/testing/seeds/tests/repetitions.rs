@@ -26,8 +26,7 @@ fn with_ids(must_succeed: bool) -> Result<Coverage, Failure> {
 #[test]
 fn a_failure_that_recurs_with_other_ids_is_reduced_and_can_be_replayed() {
     let report = with_ids(true).unwrap_err().to_string();
-    for expected in ["Faults that it needs (1 of", "The first difference", "xxx a", "To replay it"]
-    {
+    for expected in ["reproduce it (1 of the", "The first difference", "xxx a", "To replay it"] {
         assert!(report.contains(expected), "{report}");
     }
 }

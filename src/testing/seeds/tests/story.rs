@@ -30,7 +30,7 @@ fn the_story_says_who_stored_extended_and_deleted_whose_key() {
     let report = result.unwrap_err().to_string();
     let expected = [
         "process 0 runs PSETEX lock 100 a -> OK (stores the key)",
-        "process 0 had set the TTL of lock, which has EXPIRED",
+        "process 0 has not renewed lock in time: the key has EXPIRED",
         "process 1 runs PSETEX lock 900 b -> OK (stores the key)",
         "process 0 runs PEXPIRE lock 900 -> 1 (EXTENDS the key that process 1 stored at 0.3",
         "process 0 runs DEL lock -> 1 (DELETES the key that process 1 stored at 0.3",
