@@ -20,6 +20,21 @@ fn a_run_that_hangs_shows_its_key_its_wait_and_its_last_requests() {
 
 #[test]
 #[ignore = "slow"]
+fn a_run_that_waits_for_its_key_is_not_blamed_on_the_run_beside_it() {
+    // Only the second run forgets its release. That is one of the two that start together.
+    let folder = tempfile::tempdir().unwrap();
+    let job = format!(
+        "take() {{ until ask SET export:lock $token NX PX 600000; do sleep 0.1; done; }}
+        take; mkdir {runs}/1 || {{ mkdir {runs}/2 && take; }}; ask DEL export:lock",
+        runs = folder.path().display()
+    );
+    let tested = Tested::script(&["--timeout", "3s", "--jobs", "2"], &job);
+    let hang = tested.json["refusal"]["hang"].to_string();
+    assert!(hang.contains("the program was denied it"), "{:#}", tested.json);
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_holder_that_counts_its_heartbeats_in_the_value_has_not_lost_its_lease_nightly() {
     let job = "ask SET leader 0:$token NX PX 1500 || exit 0
         for beat in $(seq 8); do

@@ -197,12 +197,17 @@ impl<P: Player> Campaign<'_, P> {
 
     /// Plays two undisturbed runs at once, and returns those that went like the `first`. Each has its own Redis, but
     /// they may share a file or a database. If one goes differently and stalls of the machine do not explain that, we
-    /// take it for such a collision: all further runs take turns, and neither of the two is returned.
+    /// take it for such a collision: all further runs take turns, and neither of the two is returned. But a run that
+    /// has timed out waiting for a lock is returned, since the other run cannot have held that.
     fn try_two_runs_at_once(&self, first: &Log, results: &mut Results) -> Vec<Log> {
         let (one, other) = both(|| self.runner.run(None), || self.run_with_progress());
         let has_lock = self.has_lock(first);
         let is_alike = |log: &Log| log.has_succeeded() && self.has_lock(log) == has_lock;
-        let (alike, unlike): (Vec<Log>, _) = [one, other].into_iter().partition(is_alike);
+        let (alike, mut unlike): (Vec<Log>, _) = [one, other].into_iter().partition(is_alike);
+        let profile = learn(std::slice::from_ref(first), self.hints(), &BTreeSet::new());
+        if let Some(hung) = unlike.iter().position(|log| hangs_at_lock(&profile, log)) {
+            return vec![unlike.swap_remove(hung)];
+        }
         if unlike.iter().all(has_upset_undisturbed_run) {
             return alike;
         }
@@ -344,6 +349,14 @@ impl<P: Player> Campaign<'_, P> {
         let mut runs = (0..ROUNDS).map(|_| self.runner.run(Some(stall)));
         runs.find(has_hit).filter(|log| escaped_pause(log).is_none())
     }
+}
+
+/// Whether a run has timed out, and its last try for some key was denied.
+fn hangs_at_lock(profile: &Profile, log: &Log) -> bool {
+    let (log, mut keys) = (with_roles(profile, log), BTreeSet::new());
+    let tries = log.requests().rev().filter(|(_, it)| it.role() == Some(Role::Acquire));
+    let mut last_tries = tries.filter(|(_, it)| keys.insert(&it.key));
+    log.end == End::TimedOut && last_tries.any(|(_, it)| it.is_denied())
 }
 
 /// Refuses a program against which no fault could be played: it has never held a lock, or none that `--key` names.
