@@ -34,27 +34,14 @@ pub struct Waits {
 }
 
 impl Waits {
-    pub(crate) fn add(
-        &mut self,
-        end: WaitEnd,
-        length: i64,
-        silence: Range<i64>,
-        may_be_merged: bool,
-    ) {
+    /// One wait that has ended like this, without its times.
+    pub(crate) fn one(end: WaitEnd) -> Waits {
         let [granted, gave_up, open] =
             [WaitEnd::Granted, WaitEnd::GaveUp, WaitEnd::Open].map(|it| u64::from(it == end));
-        self.merge(&Waits {
-            granted,
-            gave_up,
-            open,
-            longest: length,
-            silence,
-            may_be_merged,
-            ..*self
-        });
+        Waits { granted, gave_up, open, ..Waits::default() }
     }
 
-    /// Adds the waits for another key of the same lock.
+    /// Adds further waits, or those for another key of the same lock.
     pub fn merge(&mut self, other: &Waits) {
         self.granted += other.granted;
         self.gave_up += other.gave_up;

@@ -65,9 +65,14 @@ impl Judge<'_> {
         let length = end_of_log.unwrap_or(wait.last).at - wait.first.at;
         if longest.is_empty() || length > waits.longest {
             *longest = self.timeline(wait, end, end_of_log);
-            waits.holders_of_longest = wait.holders;
         }
-        waits.add(end, length, wait.silence.clone(), wait.shares_connection);
+        waits.merge(&Waits {
+            longest: length,
+            holders_of_longest: wait.holders,
+            silence: wait.silence.clone(),
+            may_be_merged: wait.shares_connection,
+            ..Waits::one(end)
+        });
         (end == WaitEnd::Granted).then_some(length)
     }
 
