@@ -101,6 +101,10 @@ fn print(args: &StatusArgs, state: &KeyState, nodes: &Answers) -> Result<(), Fai
     for (name, answer) in nodes {
         print_line(printable(&format!("  {name}  {answer}")));
     }
+    // Other commands take a pattern for --key, and "free" would seem to be about all its keys.
+    if matches!(state, KeyState::Free) && args.key.contains(['*', '?']) {
+        print_line("note: `status` reads one key, and takes no pattern; `diagnose --node` does");
+    }
     Ok(())
 }
 

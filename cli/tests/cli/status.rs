@@ -36,6 +36,20 @@ fn the_answer_comes_first_and_is_the_exit_code() {
 }
 
 #[test]
+fn a_pattern_is_not_called_free_without_a_note() {
+    let servers = servers(1);
+    servers[0].query::<()>(&["SET", "k:1", "token"]);
+    let has_note = |key: &str| {
+        let arguments = ["status", "--node-timeout", "2s", "--key", key, "--node"];
+        let output = Command::new(binary()).args(arguments).args(urls(&servers)).output().unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        assert!(text.starts_with("free"), "{text}");
+        text.contains("takes no pattern")
+    };
+    assert!(has_note("k:*") && !has_note("k:2"));
+}
+
+#[test]
 #[ignore = "needs other programs"]
 fn a_minimum_hold_outlasts_run_and_status_shows_it() {
     for program in programs() {

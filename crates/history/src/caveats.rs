@@ -287,7 +287,7 @@ impl Caveats<'_> {
         let text = "renewals create a missing key, so the client does not notice a loss";
         self.add_list((Note, "renewal_creates_key", text), names(&|key| key.renewal_creates_key));
         let text =
-            "kept for many TTLs, as by a leader; if that is no leader, its renewer may never stop";
+            "kept for many TTLs, as by a leader; otherwise its renewer may never stop [long_hold]";
         self.add_list((Note, "kept", text), names(&|key| key.is_kept));
         let text = "no lease was seen to hold these locks; capture all their servers for longer";
         self.add_list(

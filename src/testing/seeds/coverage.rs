@@ -317,6 +317,10 @@ impl Coverage {
             "the lock is among these keys, and no fault lasts more than three TTLs",
         );
         add(
+            self.has_other_lock() && self.work.steps == 0,
+            "your assertions would notice two holders (see `Process::work_step`)",
+        );
+        add(
             self.longest_ttl_ms > LONGEST_TTL_MS,
             &format!("no fault outlasts a TTL of more than {} minutes", LONGEST_TTL_MS / 60_000),
         );

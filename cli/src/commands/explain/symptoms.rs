@@ -115,6 +115,7 @@ pub(super) const NEVER_GRANTED: Symptom = Symptom {
         (F::KeyHoldsData, "The lock has the same key as your data."),
         (F::BlockedByOlderKey, "The key of an earlier holder is still there."),
         (F::Contention, "Others hold the lock for longer than this client waits."),
+        (F::LongHold, "Nobody has stopped the holder's renewer."),
         (F::BlockedByOwnKey, "The client is denied by a key that it has set itself."),
         (F::NeedsAllNodes, "One of several servers is down, and the client needs all."),
     ],
