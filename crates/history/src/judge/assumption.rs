@@ -3,7 +3,7 @@
 use super::Judge;
 use crate::NEVER;
 use crate::cause::{Cause, Severity};
-use crate::classify::roles::PLAIN;
+use crate::classify::roles::{PLAIN, Role};
 use crate::report::{Assumption, Incident};
 use crate::shadow::state::{CLEAN_UP_WITHIN, Lease, NodeLease};
 
@@ -42,6 +42,7 @@ impl Judge<'_> {
 
     /// Whether a key only seems to have vanished by the replies of scripts that we cannot read. Such a script may be no
     /// grant at all, or a release that was sent twice. Plain grants rule out the first, and a rhythm of renewals both.
+    /// But if a mere query misses the key, the last "renewal" may have been the release.
     fn rests_on_unknown_script(&self, incident: &Incident) -> bool {
         let log = &self.key.log;
         if incident.cause != Cause::GoneEarly || !log.has_replies || !log.has_unknown_scripts {
@@ -50,11 +51,11 @@ impl Judge<'_> {
         let next = self.lease.successor.as_deref().and_then(|(id, _)| self.leases.all.get(*id));
         let are_grants_plain =
             next.into_iter().chain([self.lease]).all(|lease| lease.acquired_by == Some(PLAIN));
-        let has_rhythm = self.lease.stored_copies().any(|copy| {
-            let failure = copy.problems().failure.as_ref().filter(|_| copy.renewals.count > 0);
-            failure.is_some_and(|it| it.command.mark.at - it.last_write.at > CLEAN_UP_WITHIN)
-        });
-        !are_grants_plain && !has_rhythm
+        let renewed = self.lease.stored_copies().filter(|copy| copy.renewals.count > 0);
+        let failures = Vec::from_iter(renewed.filter_map(|copy| copy.problems().failure.as_ref()));
+        let has_rhythm =
+            failures.iter().any(|it| it.command.mark.at - it.last_write.at > CLEAN_UP_WITHIN);
+        failures.iter().any(|it| it.command.role == Role::Query) || !are_grants_plain && !has_rhythm
     }
 
     /// Whether this may be the attempt of a Redlock client that has reached only one server, and so never had the lock.

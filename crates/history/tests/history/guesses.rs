@@ -74,6 +74,16 @@ fn the_replies_of_unknown_scripts_do_not_prove_that_a_key_has_vanished() {
 }
 
 #[test]
+fn an_unknown_script_that_seems_to_renew_may_have_released() {
+    // Some releases get a number that looks like a TTL, as for the key that wakes a waiter.
+    let start = "0 a SET k $ NX PX 1000 => 1; 300 a EVALSHA r 1 k $ 1000 => 1";
+    for ms in [310, 900] {
+        let asks = named(&format!("{start}; {ms} a GET k => nil"));
+        assert_only_possible(&asks, Assumption::MeaningOfReplies);
+    }
+}
+
+#[test]
 fn a_late_renewal_is_not_seen_if_an_earlier_attempt_may_have_sent_the_release() {
     let lock = "SET k token-of-a NX PX 1000";
     let seen = |start: &str, renewal: u64| {
