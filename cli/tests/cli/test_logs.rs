@@ -99,6 +99,22 @@ fn a_request_after_the_release_is_no_trace_of_a_loss_that_a_renewal_has_hidden()
 
 #[test]
 #[ignore = "slow"]
+fn the_truth_has_the_expiry_of_a_key_that_a_renewal_has_stored_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = PLAN.replace(r#""steal renew#1""#, r#""amnesia renew#1", "partition renew#1""#);
+    let plan = plan.replace("renews_anothers_lock", "works_after_expiry");
+    fs::write(folder.path().join("plan.toml"), plan).unwrap();
+    let options = ["--replay", "plan.toml", "--keep-logs", "logs"];
+    test_in(&folder, &options, "recreates deaf").quiet();
+    let runs = (0..).map(|run| folder.path().join(format!("logs/{run:03}")));
+    let truths = runs.take_while(|run| run.exists()).map(|run| read(&run, "truth.json"));
+    let lost = truths.filter(|truth| truth.contains("partition")).last().unwrap();
+    let has_expiry = lost.contains("expired_nobody_holds") || lost.contains("taken_after_expiry");
+    assert!(lost.contains("gone_early") && has_expiry, "{lost}");
+}
+
+#[test]
+#[ignore = "slow"]
 fn the_logs_of_two_copies_go_on_until_the_paused_one_has_released() {
     let folder = tempfile::tempdir().unwrap();
     let plan = "version = 2\nhazard = 'works_after_pause'\nnodes = 1\nlock = 'orders:*'\n\

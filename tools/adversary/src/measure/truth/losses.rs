@@ -35,6 +35,10 @@ impl Scene<'_> {
                 fact.is_failure = true;
             }
             facts.push(fact);
+            // A renewal may store the key again, and the lease can then be lost a second time.
+            let mut restored = cut.iter().filter(|stay| stay.from > last.until);
+            let again = restored.find(|stay| !self.has_majority(holder, stay.until));
+            facts.extend(again.map(|stay| self.why(holder, stay)));
         }
         facts
     }
