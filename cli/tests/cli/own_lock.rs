@@ -286,7 +286,7 @@ fn the_file_denies_and_allows_and_harmless_steps_are_hidden() {
     let output = folder.run("check allow.toml", 0);
     let warnings = output.matches("warning").count();
     assert!(
-        warnings == output.matches("warning: the verdict assumes").count()
+        warnings == output.matches("warning: not in the model").count()
             && !output.contains("release_overtakes_renewal"),
         "{output}"
     );
@@ -582,7 +582,7 @@ fn every_warning_has_a_name_that_can_be_allowed() {
     }
     folder.write("lock.toml", format!("{lock}properties.allow = {names:?}"));
     assert_eq!(annotations(), [""; 0]);
-    folder.expect("check lock.toml", 0, "note: allowed by the file: the verdict assumes");
+    folder.expect("check lock.toml", 0, "note: allowed by the file: not in the model");
     folder.write("lock.toml", format!("{lock}properties.deny = ['late_renewal']"));
     folder.expect("check lock.toml", 2, "can only be allowed");
 }
