@@ -479,7 +479,7 @@ pub fn needless(names: &[String]) -> Option<String> {
 /// Says so if `trace` has fewer servers than the lock, which has `nodes`.
 pub fn fewer_servers(trace: &Trace, nodes: u8) -> Option<String> {
     let shown = trace.scope.config.nodes();
-    (shown < nodes).then(|| format!("Shown on {shown} of {nodes} servers; it can happen on all."))
+    (shown < nodes).then(|| format!("The {nodes} servers are shown as {shown}."))
 }
 
 /// What a verdict on this lock takes for granted.

@@ -100,7 +100,7 @@ fn a_seed_keeps_its_servers_only_if_they_matter() {
     for fault in ["faults = ['amnesia']", "clocks.jump = '7s'"] {
         let racy = CAREFUL.replace("'join', ", "");
         let folder = Folder::with("lock.toml", format!("library = 'go-redsync'\n{racy}{fault}"));
-        folder.expect("sim lock.toml", 1, "Shown on 1 of 3 servers");
+        folder.expect("sim lock.toml", 1, "The 3 servers are shown as 1.");
         assert_eq!(nodes_in(&folder, "lock-sim-held_without_majority"), 3, "{fault}");
         assert_eq!(nodes_in(&folder, "lock-sim-renewal_after_own_release"), 1, "{fault}");
     }

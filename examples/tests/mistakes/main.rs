@@ -92,7 +92,7 @@ pairs! {
     data::read_before_lock: ["charged twice", "EXISTS paid"],
     data::no_fencing: ["a deposit is lost", "LATE"],
     data::retried_write: ["counted twice", "NO REPLY"],
-    data::requeue_in_two_steps: ["a job is lost", "(2 of 2)", "LPOP"],
+    data::requeue_in_two_steps: ["a job is lost", "(2 of the 2 injected)", "LPOP"],
 }
 
 pairs! {

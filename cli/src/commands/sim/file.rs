@@ -170,9 +170,7 @@ fn conclude(
             .extend(verdict::unchecked_faults(std::iter::once(expected.scope.settings())));
         outcome.short_scope.push(lock::NEXT_TEST.to_owned());
     } else {
-        outcome
-            .short_scope
-            .insert(0, format!("Simulated seeds {seeds:?}; {option} has the details."));
+        outcome.short_scope.insert(0, format!("Simulated seeds {seeds:?}; {option} has details."));
     }
     let verbose = verbose == Some(true);
     let prefix = format!("{} sim", lock::artifact_prefix(path));

@@ -206,7 +206,7 @@ fn a_pass_names_a_request_that_only_two_faults_provoke() {
     };
     let coverage = alone(seeds(30).without(FaultKind::Partition), main).unwrap().to_string();
     assert!(
-        coverage.contains("after a fault:\n           PSETEX last resort as the last request\n"),
+        coverage.contains("another fault:\n           PSETEX last resort as the last request\n"),
         "{coverage}"
     );
 }
