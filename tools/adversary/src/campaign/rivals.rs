@@ -29,7 +29,7 @@ const ONLY_STOPPED_AFTER_PAUSE: &str = "the work went on after its lease; anothe
                                         none took over in time after this fault";
 
 /// What the plan of a finding shows when a real copy takes the lock over.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Succession {
     HolderStops,
     HolderWorksOn,
@@ -245,7 +245,7 @@ fn can_show_successor(profile: &Profile, lock: usize) -> bool {
 fn succession_in(run: &Run<'_>, judgement: &Judgement) -> Option<Succession> {
     if judgement.void.is_none() && was_stopped_by_successor(run) {
         Some(Succession::HolderStops)
-    } else if judgement.has_overlap || has_worked_on(run) {
+    } else if judgement.has_overlap || has_worked_on(run, next_turn(run)) {
         Some(Succession::HolderWorksOn)
     } else {
         let is_due_to_machine = has_heavy_stalls(run.log, run.lock, 0, run.log.until);
@@ -261,11 +261,19 @@ fn spoilt_succession() -> Outcome {
     Outcome::new(Verdict::Inconclusive, reason, Void::Stalled.hint())
 }
 
-/// Whether the first copy has kept working after another began to. No lock can stop the steps that are in flight, so it
-/// takes several, and lines that were read together count as one.
-fn has_worked_on(run: &Run<'_>) -> bool {
+/// When the first copy has got the lock after another began to work, as when its first try has timed out. It then has the
+/// newest token, so its further steps say nothing against fencing.
+fn next_turn(run: &Run<'_>) -> Micros {
+    let mut grants = run.first().leases(run.play.lock).map(|lease| lease.from);
+    run.takeover().and_then(|takeover| grants.find(|at| *at >= takeover)).unwrap_or(Micros::MAX)
+}
+
+/// Whether the first copy has kept working after another began to, and before `until`. No lock can stop the steps that
+/// are in flight, so it takes several, and lines that were read together count as one.
+fn has_worked_on(run: &Run<'_>, until: Micros) -> bool {
     let Some(takeover) = run.takeover() else { return false };
-    let later = run.first().steps.iter().map(|step| step.at).filter(|at| *at >= takeover);
+    let steps = run.first().steps.iter().map(|step| step.at);
+    let later = steps.filter(|at| (takeover..until).contains(at));
     beats(later).len() >= run.profile.work.steps_to_notice()
 }
 
@@ -288,7 +296,7 @@ fn was_stopped_by_successor(run: &Run<'_>) -> bool {
     let awake = first.resumption().map_or(takeover, |at| at.max(takeover));
     let had_time_to_go_on = run.log.has_had(run.profile.work.time_to_notice(), awake);
     let was_watched = first.exit().is_some() || has_released || had_time_to_go_on;
-    was_watched && had_work_left && was_at_work && !has_worked_on(run)
+    was_watched && had_work_left && was_at_work && !has_worked_on(run, Micros::MAX)
 }
 
 /// What the pauses among the scenarios of a lock say about fencing tokens.
@@ -352,4 +360,30 @@ pub(super) fn stale_rival() -> Outcome {
         "a live copy keeps the program out, but its key from an earlier run does not",
         "",
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::test_case::Case;
+
+    fn succession(script: &str) -> Option<Succession> {
+        let (play, log) = Case::new(Hazard::WorksAfterExpiry).played(script);
+        succession_in(&Run::new(&play, &log), &judge(&play, &log))
+    }
+
+    #[test]
+    fn a_copy_that_had_the_lock_first_is_no_successor() {
+        let earlier = "0 print hello, 10 b acquire, 100..900 b work, 1000 b release";
+        let script = format!("{earlier}, 1100 acquire, 1200..4000 work");
+        assert_eq!(succession(&script), Some(Succession::Unknown));
+        assert_eq!(succession(&format!("{script}, 1050 stall")), None);
+    }
+
+    #[test]
+    fn work_after_a_successor_counts_although_the_holder_takes_the_lock_again() {
+        let successor = "2100 b acquire, 2150 b work, 2160 b release";
+        let script = format!("0 acquire, 100..3000 work, {successor}, 3100 acquire");
+        assert_eq!(succession(&script), Some(Succession::HolderWorksOn));
+    }
 }

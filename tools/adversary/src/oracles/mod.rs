@@ -15,7 +15,7 @@ pub(crate) mod requirements;
 pub(crate) mod slow_reply;
 pub(crate) mod stalls;
 #[cfg(test)]
-mod test_case;
+pub(crate) mod test_case;
 pub(crate) mod void;
 
 mod availability;

@@ -40,7 +40,7 @@ const USUAL: &str = "0 acquire, 100..900 work, 550 renew, 1000 release, 1050 exi
 const RIVAL: Token = 9;
 
 /// A program and a hazard.
-pub(super) struct Case {
+pub(crate) struct Case {
     hazard: Hazard,
     pub(super) profile: Profile,
     /// What the lock history has found in each run.
@@ -49,7 +49,7 @@ pub(super) struct Case {
 }
 
 impl Case {
-    pub(super) fn new(hazard: Hazard) -> Case {
+    pub(crate) fn new(hazard: Hazard) -> Case {
         Case::learned(hazard, 1, USUAL)
     }
 
@@ -134,12 +134,18 @@ impl Case {
     }
 
     fn judge(&self, script: &str) -> super::judgement::Judgement {
+        let (play, log) = self.played(script);
+        judge(&play, &log)
+    }
+
+    /// The run of a script, and the play that has its faults.
+    pub(crate) fn played(&self, script: &str) -> (Play, Log) {
         let (profile, hazard) = (&self.profile, self.hazard);
         let Script { mut log, steps, .. } = Script::read(profile.servers, script);
         log.logged.clone_from(&self.logged);
         let plan =
             Plan { skip: 0, steps, others: log.copy_count() - 1, schedule: self.schedule.clone() };
-        judge(&Play { wanted: vec![hazard], ..Play::new(profile, 0, plan) }, &log)
+        (Play { wanted: vec![hazard], ..Play::new(profile, 0, plan) }, log)
     }
 
     fn outcome(&self, script: &str) -> Aim {
