@@ -83,7 +83,8 @@ fn kind_of(run: &Run<'_>, copy: &Activity<'_>, at: Micros) -> HangUp {
     let Some(release) = releases.find(|it| it + OUTPUT_LAG >= at) else { return HangUp::Late };
     let arrivals = held_renewals(run.log).map(|(_, held)| held.arrived);
     let sent = arrivals.filter(|sent| *sent <= at).max().unwrap_or(at);
-    let usual_end = usual_end_of_work(run, copy, sent, release);
+    let (earliest_end, latest_end) = usual_end_of_work(run, copy, sent, release);
+    let was_work_over = at - run.log.stalled_between(sent, at) > latest_end + OUTPUT_LAG + BEAT;
     let steps = steps_of_job(copy, release);
     // Some jobs keep working until their renewer has ended, for example through a timeout and a retry. A job of random
     // length could do as many steps by chance.
@@ -94,9 +95,9 @@ fn kind_of(run: &Run<'_>, copy: &Activity<'_>, at: Micros) -> HangUp {
         steps.is_some_and(|steps| run.lock.leases().all(|it| steps < it.steps && !it.is_cut_off));
     if has_worked_until_join {
         HangUp::Late
-    } else if at + JOIN < release || at + BEAT < usual_end.min(release) {
+    } else if at + JOIN < release || at + BEAT < earliest_end.min(release) {
         HangUp::Early
-    } else if at > usual_end + OUTPUT_LAG + BEAT && !is_cut_short {
+    } else if was_work_over && !is_cut_short {
         HangUp::Late
     } else {
         // A stall just before the renewal was seen hides how much earlier it was sent.
@@ -105,22 +106,68 @@ fn kind_of(run: &Run<'_>, copy: &Activity<'_>, at: Micros) -> HangUp {
     }
 }
 
-/// When the work before a release has ended, if it took as long after its last step as it usually does. Work without
-/// steps is timed from the renewal that was `sent`. It has ended before the next one was due, or sooner if all jobs do.
-fn usual_end_of_work(run: &Run<'_>, copy: &Activity<'_>, sent: Micros, release: Micros) -> Micros {
+/// The earliest and the latest time at which the work before a release has ended, if it took as long after its last
+/// step as some undisturbed job. Work without steps is timed from the renewal that was `sent`. It has ended before the
+/// next one was due, or sooner if all jobs do.
+fn usual_end_of_work(
+    run: &Run<'_>,
+    copy: &Activity<'_>,
+    sent: Micros,
+    release: Micros,
+) -> (Micros, Micros) {
     let whole_jobs = run.lock.leases().filter(|lease| lease.steps > 0 && !lease.is_cut_off);
-    let usual_tail = whole_jobs.map(|lease| lease.length - lease.last_step).min();
-    match usual_tail.zip(copy.steps.iter().rfind(|step| step.at <= release)) {
-        Some((tail, last_step)) => last_step.at + tail,
+    let tails = whole_jobs.map(|lease| lease.length - lease.last_step);
+    let usual_tails = tails.clone().min().zip(tails.max());
+    let end = match usual_tails.zip(copy.steps.iter().rfind(|step| step.at <= release)) {
+        Some(((shortest, longest), last)) => return (last.at + shortest, last.at + longest),
         // A leader's work ends with the SIGTERM that it gets as soon as the renewal is held.
         None if run.lock.is_kept() => sent + run.profile.work.pace,
         None if run.lock.is_steady() => sent + run.lock.longest(|lease| lease.quiet),
         None => sent + run.lock.interval.unwrap_or(0),
-    }
+    };
+    (end, end)
 }
 
 /// How many steps the lease has covered under which the last step before a release was done.
 fn steps_of_job(copy: &Activity<'_>, release: Micros) -> Option<usize> {
     let lease = copy.steps.iter().rfind(|step| step.at <= release)?.lease?;
     Some(copy.steps_of(lease).count())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Hazard;
+    use crate::oracles::judgement::judge;
+    use crate::oracles::test_case::Case;
+
+    /// Whether a hang-up at 1,200 ms, 300 ms after the last step, counts without a further run.
+    fn is_after_the_work(case: &Case, meanwhile: &str) -> bool {
+        let (play, log) = case.played(&format!(
+            "0 acquire, 100..900 work, 900 hold renew#1, {meanwhile}1200 hang_up, 1210 release, \
+             1220 renew sent=900 abandoned"
+        ));
+        let judgement = judge(&play, &log);
+        assert_eq!(judgement.void, None);
+        judgement.cancelled_after.is_none()
+    }
+
+    #[test]
+    fn a_hang_up_is_after_the_work_only_if_the_slowest_last_step_had_ended() {
+        let with_slowest_end = |release: u32| {
+            let jobs = format!(
+                "0 acquire, 100..900 work, 550 renew, 1000 release, \
+                 1100 acquire, 1200..2000 work, 1650 renew, {release} release, 2450 exit 0"
+            );
+            Case::learned(Hazard::RenewalAfterOwnRelease, 1, &jobs)
+        };
+        assert!(is_after_the_work(&with_slowest_end(2100), ""));
+        assert!(!is_after_the_work(&with_slowest_end(2300), ""));
+    }
+
+    #[test]
+    fn a_stall_may_have_put_off_the_end_of_the_work_until_the_hang_up() {
+        let case = Case::new(Hazard::RenewalAfterOwnRelease);
+        assert!(is_after_the_work(&case, ""));
+        assert!(!is_after_the_work(&case, "1150 stall 200, "));
+    }
 }
