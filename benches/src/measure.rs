@@ -14,8 +14,7 @@ use rustix::time::{ClockId, clock_gettime};
 /// # Panics
 /// If it does not exist.
 pub fn program() -> PathBuf {
-    let built =
-        std::env::current_exe().expect("the path of the bench").with_file_name("../leasehold");
+    let built = leasehold_tests::build_directory().join("leasehold");
     let program = std::env::var_os("LEASEHOLD").map_or(built, PathBuf::from);
     program.canonicalize().expect("the program exists; run `cargo build --release`")
 }

@@ -6,14 +6,13 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use leasehold_tests::{Server, binary, eventually, servers, signal, stored, urls};
+use leasehold_tests::{Server, binary, build_directory, eventually, servers, signal, stored, urls};
 
 use leasehold_tests::postgres::Postgres;
 
 /// Returns the path of an example of this build.
 fn example(name: &str) -> PathBuf {
-    let tests = std::env::current_exe().unwrap();
-    let path = tests.ancestors().nth(2).unwrap().join("examples").join(name);
+    let path = build_directory().join("examples").join(name);
     assert!(path.exists(), "{} is missing; run: cargo build --examples", path.display());
     path
 }

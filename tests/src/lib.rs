@@ -48,10 +48,12 @@ pub fn library_paths(ours: Vec<OsString>) -> Paths {
     Paths { ours, interop, built: build_directory().join("interop") }
 }
 
-/// The directory with the binaries of this build. Test binaries are in its subdirectory `deps`.
-fn build_directory() -> PathBuf {
-    let tests = std::env::current_exe().expect("the path of this test");
-    tests.ancestors().nth(2).expect("the build directory").to_owned()
+/// The directory with the programs of this build, such as `target/debug`.
+pub fn build_directory() -> PathBuf {
+    // Cargo does not promise how deep in it a test or bench is, but it locks the directory itself.
+    let this = std::env::current_exe().expect("the path of this test");
+    let locked = this.ancestors().find(|folder| folder.join(".cargo-lock").exists());
+    locked.expect("this test is in Cargo's build directory").to_owned()
 }
 
 /// A Redis server. Errors panic, which fails the test.
