@@ -163,7 +163,7 @@ def install_program(root: Path) -> None:
         return
     with tempfile.TemporaryDirectory(dir=os.environ["RUNNER_TEMP"]) as target:
         cargo = ["cargo", "install", "--locked", "--no-track", "--path", "cli"]
-        remedy = "install Rust 1.88 or later in an earlier step, or give the input `wheel`"
+        remedy = "install Rust 1.100 or later in an earlier step, or give the input `wheel`"
         call(*cargo, "--root", root, "--target-dir", target, remedy=remedy, cwd=CHECKOUT)
 
 

@@ -106,9 +106,11 @@ fn memory_in_use() -> u64 {
 
 /// Half the memory of the machine or container, because a table of states doubles when it grows.
 fn default_memory() -> u64 {
-    let mut system = sysinfo::System::new();
-    system.refresh_memory();
-    match system.cgroup_limits().map_or(system.total_memory(), |limits| limits.total_memory) {
+    let total = sysinfo::System::new().map_or(0, |mut system| {
+        system.refresh_memory();
+        system.cgroup_limits().map_or(system.total_memory(), |limits| limits.total_memory)
+    });
+    match total {
         // The system does not tell.
         0 => 4 << 30,
         total => total / 2,

@@ -3,7 +3,6 @@
 //! compared in the same way. See `docs/internals/conformance.md`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "these are tests")]
 #![allow(clippy::wildcard_enum_match_arm, reason = "replies of Redis")]
-#![expect(clippy::print_stdout, reason = "coverage, shown by --nocapture")]
 
 /// Defines a test for each server program. `from_7` leaves out Redis 6.2, whose commands and errors
 /// the simulated server does not imitate.

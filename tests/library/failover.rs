@@ -114,7 +114,6 @@ async fn measure(deployment: &str, url: &str, kill: impl FnOnce()) {
     ));
 }
 
-#[expect(clippy::print_stdout, reason = "the result of a measurement")]
 pub(crate) fn report(text: &str) {
     println!("{text}");
 }

@@ -13,7 +13,7 @@ use crate::request::number;
 /// The value that identifies a lease. With it, anyone can release the lock, so it is displayed as a hash:
 /// the one that the library logs as the id of a lease.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Token(pub(crate) SmallVec<[u8; 48]>);
+pub struct Token(pub(crate) SmallVec<u8, 48>);
 
 impl Token {
     /// The value itself.
@@ -30,7 +30,7 @@ impl Token {
 
 impl From<&[u8]> for Token {
     fn from(value: &[u8]) -> Token {
-        Token(SmallVec::from_slice(value))
+        Token(SmallVec::from(value))
     }
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn text(bytes: &[u8]) -> String {
 }
 
 /// The key with `*` for each part that has a digit, so that `order:17` and `order:18` are alike.
-pub(crate) fn pattern(key: &[u8]) -> SmallVec<[u8; 64]> {
+pub(crate) fn pattern(key: &[u8]) -> SmallVec<u8, 64> {
     let is_in_part = |byte: &u8| byte.is_ascii_alphanumeric();
     let mut pattern = SmallVec::new();
     for part in key.chunk_by(|a, b| is_in_part(a) == is_in_part(b)) {
@@ -68,7 +68,7 @@ pub(crate) fn pattern(key: &[u8]) -> SmallVec<[u8; 64]> {
         } else if part.iter().any(u8::is_ascii_digit) {
             pattern.push(b'*');
         } else {
-            pattern.extend_from_slice(part);
+            pattern.extend(part);
         }
     }
     pattern

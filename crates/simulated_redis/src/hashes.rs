@@ -26,7 +26,7 @@ fn field<'c>(call: &'c Call<'_>, arguments: &[&[u8]]) -> Result<Option<&'c [u8]>
 fn put(call: &mut Call<'_>, key: &[u8], fields: &[&[u8]]) -> Outcome {
     call.update(key, |hash: &mut Hash| {
         let before = hash.len();
-        for pair in fields.chunks_exact(2) {
+        for pair in fields.as_chunks::<2>().0 {
             match hash.iter_mut().find(|(name, _)| name == pair[0]) {
                 Some((_, stored)) => *stored = pair[1].to_vec(),
                 None => hash.push((pair[0].to_vec(), pair[1].to_vec())),

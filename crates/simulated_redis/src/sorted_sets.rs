@@ -111,7 +111,7 @@ pub(super) fn zadd(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
         () if incr && pairs.len() > 2 => return Err(errors::ZADD_INCR_PAIRS),
         () => {}
     }
-    let pairs = pairs.chunks_exact(2).map(|pair| Ok((float(pair[0])?, pair[1])));
+    let pairs = pairs.as_chunks().0.iter().map(|&[score, member]| Ok((float(score)?, member)));
     let pairs = pairs.collect::<Result<Vec<_>, Text>>()?;
     let (count, last_score) = call.update(arguments[1], |set: &mut SortedSet| {
         let before = set.len();

@@ -1,7 +1,5 @@
 //! Commands on strings, which are what most locks are.
 
-use std::slice::ChunksExact;
-
 use super::arguments::{TimeOption, index_range, integer, is};
 use super::call::{Call, Outcome};
 use super::connection::Connection;
@@ -219,7 +217,7 @@ pub(super) fn msetnx(
 ) -> Result<Reply, Text> {
     let database = connection.database;
     let are_missing =
-        pairs(arguments, "msetnx")?.all(|pair| !server.keys.contains(database, pair[0]));
+        pairs(arguments, "msetnx")?.iter().all(|pair| !server.keys.contains(database, pair[0]));
     if are_missing {
         mset(server, connection, arguments)?;
     }
@@ -227,9 +225,9 @@ pub(super) fn msetnx(
 }
 
 /// The keys of a command, each with its value.
-fn pairs<'a>(arguments: &'a [&'a [u8]], command: &str) -> Result<ChunksExact<'a, &'a [u8]>, Text> {
-    let pairs = arguments[1..].chunks_exact(2);
-    if pairs.remainder().is_empty() { Ok(pairs) } else { Err(errors::wrong_arity(command)) }
+fn pairs<'a>(arguments: &'a [&'a [u8]], command: &str) -> Result<&'a [[&'a [u8]; 2]], Text> {
+    let (pairs, rest) = arguments[1..].as_chunks();
+    if rest.is_empty() { Ok(pairs) } else { Err(errors::wrong_arity(command)) }
 }
 
 pub(super) fn msetex(
@@ -257,7 +255,7 @@ pub(super) fn msetex(
         Condition::Always | Condition::Equal(_) => true,
     });
     if is_met {
-        for pair in pairs.chunks_exact(2) {
+        for pair in pairs.as_chunks::<2>().0 {
             let (key, value) = (pair[0], Value::String(pair[1].to_vec()));
             let kept = server.keys.expires_ms(database, key).flatten();
             let expires_ms = if options.keep_ttl { kept } else { expires_ms };

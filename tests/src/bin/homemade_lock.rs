@@ -397,7 +397,7 @@ fn main() {
     }
     if has("heartbeat") {
         thread::spawn(|| {
-            for beat in 1.. {
+            for beat in 1..u64::MAX {
                 sleep(STEP);
                 println!("still here after {beat} beats");
             }

@@ -36,7 +36,7 @@ const READS: &[Verb] = &[
 #[derive(Clone, Debug)]
 pub(crate) struct ScriptText {
     /// The commands that the script calls, each once. [`Verb::Other`] also stands for a name that is computed.
-    calls: SmallVec<[Verb; 8]>,
+    calls: SmallVec<Verb, 8>,
     /// Microseconds in one unit of the script's TTL, if it sets one.
     pub(crate) unit: Option<i64>,
     /// The script's TTL, if that is a constant in the text.

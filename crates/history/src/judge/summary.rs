@@ -14,7 +14,7 @@ impl Judge<'_> {
     /// The latest time that a quorum of the lease's copies reaches or exceeds. With expiry times, that is when the
     /// lease loses its majority. If fewer nodes have stored the lease, it is the earliest of their times.
     fn latest_of_majority(&self, time: impl Fn(&NodeLease) -> i64) -> i64 {
-        let mut times: SmallVec<[i64; 5]> = self.lease.stored_copies().map(time).collect();
+        let mut times: SmallVec<i64, 5> = self.lease.stored_copies().map(time).collect();
         times.sort_unstable();
         times.get(times.len().saturating_sub(self.quorum)).copied().unwrap_or(0)
     }

@@ -41,7 +41,8 @@ impl Head<'_> {
 pub(super) fn usual(line: &[u8]) -> Option<(Stamp, &[u8])> {
     let (time, [b' ', record @ ..]) = line.split_first_chunk()? else { return None };
     let is_whole = matches!(record, [b'[', .., b'"', b'\n'] | [b'[', .., b'"', b'\r', b'\n']);
-    Some((Stamp::usual(time)?, record)).filter(|_| is_whole && memchr(0x1b, record).is_none())
+    let stamp = Stamp::usual(time)?;
+    (is_whole && memchr(0x1b, record).is_none()).then_some((stamp, record))
 }
 
 /// Finds the first record. Anything may come before it, such as a prompt.

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-pub(super) const DELIMITERS: [u8; 3] = [b'\t', b';', b','];
+pub(super) const DELIMITERS: [u8; 3] = *b"\t;,";
 
 /// The names of a field that has the text of the log.
 const MESSAGE: [&str; 10] =

@@ -12,10 +12,10 @@ use crate::report::{Mark, Reason};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Key {
-    pub(crate) name: SmallVec<[u8; 32]>,
+    pub(crate) name: SmallVec<u8, 32>,
     pub(crate) database: u32,
     pub(crate) fingerprint: u64,
-    pub(crate) slots: SmallVec<[Slot; 1]>,
+    pub(crate) slots: SmallVec<Slot, 1>,
     /// The last lease with a majority.
     pub(crate) holder: Option<LeaseId>,
     /// The attempts that the nodes of a Redlock have denied since the lock was last held.

@@ -24,7 +24,7 @@ pub(crate) struct Lease {
     /// The token that the attempt has stored, if its client has since written another.
     pub(crate) first_token: Option<Box<Token>>,
     pub(crate) acquired_by: Option<ScriptId>,
-    pub(crate) copies: SmallVec<[NodeLease; 1]>,
+    pub(crate) copies: SmallVec<NodeLease, 1>,
     /// The last lease before this one with the same token.
     pub(crate) earlier: Option<LeaseId>,
     /// Whether the token has held the lock before, and has not released it.

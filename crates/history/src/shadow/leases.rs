@@ -34,7 +34,7 @@ impl Leases {
     pub(crate) fn insert(&mut self, key: KeyId, token: &[u8]) -> LeaseId {
         let id = self.all.insert_with_key(|id| Lease {
             key,
-            token: Token(SmallVec::from_slice(token)),
+            token: Token(SmallVec::from(token)),
             earlier: self.by_token.insert(crate::fingerprint((key, token)), id),
             ..Lease::default()
         });

@@ -277,7 +277,7 @@ impl History {
         let id = match self.key_ids.get(&fingerprint) {
             Some(&id) => id,
             None if creates => {
-                let name = SmallVec::from_slice(&name[..name.len().min(MAX_KEY)]);
+                let name = SmallVec::from(&name[..name.len().min(MAX_KEY)]);
                 let id = self.keys.insert(Key { name, database, fingerprint, ..Key::default() });
                 self.keys[id].signs.is_chosen = !self.filter.is_empty();
                 self.key_ids.insert(fingerprint, id);

@@ -27,7 +27,7 @@ struct Touch<'a> {
     access: Access<'a>,
 }
 
-type Touches<'a> = SmallVec<[Touch<'a>; 8]>;
+type Touches<'a> = SmallVec<Touch<'a>, 8>;
 
 impl History {
     /// Applies a run of a script to its keys: by its calls if the log has them, and otherwise by its reply. Returns
@@ -44,7 +44,7 @@ impl History {
         let stats = &mut self.nodes[usize::from(mark.node)].stats;
         stats.scripts += 1;
         stats.scripts_with_calls += u64::from(has_calls || request.reply.is_some());
-        let mut words: SmallVec<[&[u8]; 16]> =
+        let mut words: SmallVec<&[u8], 16> =
             command.words_from(3 + command.count(2)).take(MAX_ARGUMENTS).collect();
         let argument_count = words.len();
         words.extend(declared_keys(command).skip(1));
@@ -109,7 +109,7 @@ impl History {
             for (verb, touch) in mark.verbs[1..].iter_mut().zip(group) {
                 *verb = Some(touch.verb);
             }
-            let accesses: SmallVec<[Access<'_>; 4]> =
+            let accesses: SmallVec<Access<'_>, 4> =
                 group.iter().map(|touch| touch.access).collect();
             let run = ScriptRun {
                 script: source.script,

@@ -59,7 +59,7 @@ struct Silence {
     before: Neighbour,
     after: Neighbour,
     /// The connections whose commands have run right at the end of the silence.
-    waiters: smallvec::SmallVec<[Client; 2]>,
+    waiters: smallvec::SmallVec<Client, 2>,
 }
 
 /// What the silences during one lease have in common.
@@ -115,11 +115,7 @@ impl Silences {
         if self.all.len() == MAX_SILENCES {
             self.all.pop_front();
         }
-        self.all.push_back(Silence {
-            before,
-            after: self.last,
-            waiters: smallvec::smallvec![client],
-        });
+        self.all.push_back(Silence { before, after: self.last, waiters: [client].into() });
         self.burst_until = self.last.mark.at + TOLERANCE;
     }
 

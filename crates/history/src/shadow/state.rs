@@ -42,7 +42,7 @@ pub(crate) enum Certainty {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Slot {
     pub(crate) node: u8,
-    pub(crate) holders: SmallVec<[LeaseId; 2]>,
+    pub(crate) holders: SmallVec<LeaseId, 2>,
     /// How sure it is that the key is free, if it has no holders.
     pub(crate) certainty: Certainty,
     /// What denies attempts, if no holder does.
@@ -50,7 +50,7 @@ pub(crate) struct Slot {
     /// When the last holder that was not released has expired.
     pub(crate) expired_at: i64,
     /// Leases that have lost the key, and whose clients may not know. The latest is last.
-    pub(crate) former: SmallVec<[LeaseId; 2]>,
+    pub(crate) former: SmallVec<LeaseId, 2>,
     pub(crate) last_attempt: Option<LastAttempt>,
     /// When a client last sent `EXISTS` or `WATCH` for the key, if it is named as a lock; otherwise 0.
     pub(crate) checked_at: i64,

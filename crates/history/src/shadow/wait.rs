@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use super::History;
 use super::acquire::max_retry_delay;
@@ -241,7 +241,8 @@ impl History {
     fn silence(&self, holder: &Lease, time: Range<i64>) -> Range<i64> {
         let written =
             holder.stored_copies().map(|copy| copy.last_write.at).fold(time.start, i64::max);
-        let mut silences: SmallVec<[Range<i64>; 2]> = smallvec![written..time.end];
+        let mut silences: SmallVec<Range<i64>, 2> = SmallVec::new();
+        silences.push(written..time.end);
         for copy in holder.stored_copies() {
             let pauses = &self.nodes[usize::from(copy.first.node)].pauses;
             let writer = Some(copy.writer).filter(|writer| *writer != copy.first_client);

@@ -248,7 +248,7 @@ impl Parser<'_> {
 
     /// The character of the next `\uXXXX`, or of the next two if they are a surrogate pair.
     fn unicode(&self) -> Option<char> {
-        let units = self.text[self.at..].chunks_exact(6).map_while(|escape| {
+        let units = self.text[self.at..].as_chunks::<6>().0.iter().map_while(|escape| {
             let digits = escape.strip_prefix(b"\\u").filter(|it| !it.starts_with(b"+"))?;
             u16::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()
         });

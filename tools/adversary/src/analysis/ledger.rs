@@ -104,7 +104,7 @@ impl Ledger {
     /// The token for which a request acts. A kind of request that never has a token, such as a plain `DEL`, is taken to
     /// act for the latest lease of its key. If its kind `has_token`, but this one is unknown, it acts for no lease.
     fn token(&self, request: &Request, has_token: bool) -> Option<Token> {
-        let latest = || Some(self.latest(&request.key)?.token).filter(|_| !has_token);
+        let latest = || (!has_token).then_some(self.latest(&request.key)?.token);
         request.token.or_else(latest)
     }
 

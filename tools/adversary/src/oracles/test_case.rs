@@ -322,7 +322,7 @@ impl Script {
             needs_cache: true,
             part: Some((0, role)),
             fault,
-            token: Some(token).filter(|_| option("token=none").is_none()),
+            token: option("token=none").is_none().then_some(token),
             before,
             after,
             dump: vec![1],

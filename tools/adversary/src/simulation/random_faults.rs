@@ -132,10 +132,10 @@ impl Scheduler for RandomFaults {
         let copy = self.faults[0].copy;
         let is_paused = self.faults.iter_mut().any(|it| it.kind == Kind::Pause && it.strikes(now));
         run.control(copy, if is_paused { Control::Stop } else { Control::Continue });
-        for server in 0..self.servers {
+        for (server, outage) in run.copies[copy].outages[..self.servers].iter_mut().enumerate() {
             let mut outages = self.faults.iter_mut().filter(|it| it.kind == Kind::NoConnection);
             let refuses = outages.any(|it| it.is_at(server) && it.strikes(now));
-            run.copies[copy].outages[server] = refuses.then_some(Outage::Refuses);
+            *outage = refuses.then_some(Outage::Refuses);
         }
         self.faults.iter().all(|it| now > it.from + it.length + AFTERMATH).then_some(End::CutOff)
     }

@@ -293,7 +293,7 @@ impl Thread {
     ) -> Outcome {
         let mut request = self.request(self.key, signature);
         (request.is_conditional, request.token) =
-            (signature != "SET", Some(self.token).filter(|_| signature != "SET"));
+            (signature != "SET", (signature != "SET").then_some(self.token));
         if signature == "script" {
             request.hint = Hint::Deletes;
         }

@@ -204,7 +204,7 @@ async fn serve(listener: TcpListener, route: Arc<Route>, network: Arc<Network>, 
     // This only fails outside a tokio runtime.
     let Ok(listener) = tokio::net::TcpListener::from_std(listener) else { return };
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    for connection in 0.. {
+    for connection in 0..u64::MAX {
         rng.set_stream(connection);
         match listener.accept().await {
             Ok((client, address)) => {

@@ -232,7 +232,7 @@ impl Scene<'_> {
             let Event::Fault { fault: Fault::Refusal, role, node, key, .. } = event else {
                 return None;
             };
-            Some((*at, (*node)?)).filter(|_| key == self.key && roles.contains(role))
+            (key == self.key && roles.contains(role)).then_some((*at, (*node)?))
         })
     }
 }

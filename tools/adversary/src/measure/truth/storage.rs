@@ -114,7 +114,7 @@ impl<'a> Storage<'a> {
         let (node, key, index) = (request.node, &request.key, self.requests.len());
         let has_token =
             locks[lock].usages.get(&request.signature).is_some_and(|usage| usage.has_token);
-        let latest = || Some(self.ledger.latest(key)?.token).filter(|_| !has_token);
+        let latest = || (!has_token).then_some(self.ledger.latest(key)?.token);
         let lease =
             request.token.or_else(latest).and_then(|token| self.ledger.lease_of(key, token));
         let is_of_try = matches!(role, Role::Acquire | Role::Cleanup | Role::Fixture);
