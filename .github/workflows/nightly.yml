@@ -17,14 +17,10 @@ jobs:
     timeout-minutes: 150
     # As for pull requests. The test on Slurm also creates network namespaces.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --shm-size 1g --privileged
     steps:
-      - name: Install Python, Java and Maven
-        run: |
-          apt-get update -qq
-          apt-get install -y -qq --no-install-recommends default-jdk-headless maven python3-venv shellcheck
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
 
       # The tests of upgrades build earlier versions from the history.
       - uses: actions/checkout@v5
@@ -34,16 +30,22 @@ jobs:
 
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
 
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
 
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+
+      # Debian's are too old.
+      - name: Install Python, Java and Maven
+        run: |
+          micromamba create -y -q -p /opt/languages -c conda-forge "python=$(cat .python-version)" openjdk=25 maven
+          echo /opt/languages/bin >>"$GITHUB_PATH"
 
       - run: .ci/nightly
         env:
@@ -64,6 +66,6 @@ jobs:
         with:
           persist-credentials: false
 
-      - uses: dtolnay/rust-toolchain@1.95.0
+      - uses: dtolnay/rust-toolchain@1.100.1
 
       - run: cargo run --locked -- check

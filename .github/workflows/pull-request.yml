@@ -19,14 +19,10 @@ jobs:
     timeout-minutes: 60
     # .ci/run installs Debian's packages as root. Tests of `run` need an init process that reaps orphans.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --shm-size 1g
     steps:
-      - name: Install Python, Java and Maven
-        run: |
-          apt-get update -qq
-          apt-get install -y -qq --no-install-recommends default-jdk-headless maven python3-venv shellcheck
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
 
       # The tests of upgrades build earlier versions from the history.
       - uses: actions/checkout@v5
@@ -36,28 +32,32 @@ jobs:
 
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
 
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
 
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+
+      # Debian's are too old.
+      - name: Install Python, Java and Maven
+        run: |
+          micromamba create -y -q -p /opt/languages -c conda-forge "python=$(cat .python-version)" openjdk=25 maven
+          echo /opt/languages/bin >>"$GITHUB_PATH"
 
       # Only Cargo's own builds are kept. The servers and linters in target/ are installed again.
       - uses: actions/cache@v5
         with:
           path: |
             /usr/local/cargo/registry
-            target/debug/.fingerprint
             target/debug/build
-            target/debug/deps
             target/debug/interop/rslock
             target/tmp/*/target
-          key: rust-1.95-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml') }}
+          key: rust-1.100-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml') }}
 
       - run: .ci/run
 

@@ -32,10 +32,10 @@ jobs:
       - name: Prepare the container
         if: matrix.container
         run: |
-          echo /opt/python/cp312-cp312/bin >>"$GITHUB_PATH"
+          echo /opt/python/cp315-cp315/bin >>"$GITHUB_PATH"
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
 
-      - uses: dtolnay/rust-toolchain@1.95.0
+      - uses: dtolnay/rust-toolchain@1.100.1
 
       - name: Build the packages
         env:
@@ -67,7 +67,7 @@ jobs:
     needs: build
     runs-on: ubuntu-latest
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --shm-size 1g
     steps:
       - uses: actions/checkout@v5

@@ -48,7 +48,7 @@ class Instance:
     def steps(self) -> int:
         return self.file.read_text().count("charging order")
 
-    def working(self) -> "Instance":
+    def working(self) -> Instance:
         wait_for(lambda: self.steps() >= 2 or self.process.poll() is not None, "the work")
         require(self.steps() >= 2, f"an instance does not work; see {self.file}")
         return self

@@ -31,7 +31,7 @@ go)
 java)
     rm -rf lib classes
     mvn --quiet --batch-mode --file "$sources/pom.xml" -DoutputDirectory="$PWD/lib" \
-        org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies
+        org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
     # The two lints that are left out concern only the libraries' own jars.
     javac -Xlint:all,-path,-classfile -Werror -proc:none -cp "lib/*" -d classes "$sources"/*.java
     ;;

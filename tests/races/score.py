@@ -90,7 +90,7 @@ def run(command: list[str], env: dict[str, str], folder: Path) -> Outcome:
     try:
         result = json.loads(report.read_text())
         hazard = {each["name"]: each for each in result["hazards"]}["verify_failed"]
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         return Outcome(code, "no verdict")
     plan = hazard.get("plan_file")
     explanation = f"{result['summary']}\nverify_failed: {hazard.get('reason')}"

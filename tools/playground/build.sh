@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the playground's static files into OUT_DIR. Needs Rust and gzip, and uses Node.js 20 if it is there.
+# Builds the playground's static files into OUT_DIR. Needs Rust and gzip, and uses Node.js 26 if it is there.
 set -euo pipefail
 
 if [ $# -ne 1 ]; then
@@ -23,7 +23,7 @@ files=("$engine" "$web"/index.html "$web"/style.css "$web"/src/*.js)
 opening=$out/opening.json
 if ! node $web/precompute.js "$engine" >"$opening"; then
     echo null >"$opening"
-    echo "The first result was not computed, which needs Node.js 20. The page will search for it at each visit." >&2
+    echo "The first result was not computed, which needs Node.js 26. The page will search for it at each visit." >&2
 fi
 
 limit=1000000

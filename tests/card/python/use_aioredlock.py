@@ -1,4 +1,4 @@
-"""The report card's program for aioredlock, which needs the distutils of Python 3.11."""
+"""The report card's program for aioredlock, which imports distutils: setuptools provides that."""
 
 import asyncio
 import sys

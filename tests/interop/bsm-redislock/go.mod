@@ -1,6 +1,6 @@
 module leasehold/interop/bsm-redislock
 
-go 1.24.9
+go 1.27.0
 
 require (
 	github.com/bsm/redislock v0.9.4

@@ -1,3 +1,3 @@
 module leasehold/interop/go-bench
 
-go 1.24.9
+go 1.27.0

@@ -1,6 +1,6 @@
 module leasehold/interop/go-redsync
 
-go 1.24.9
+go 1.27.0
 
 require (
 	github.com/go-redsync/redsync/v4 v4.16.0

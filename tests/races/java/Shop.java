@@ -7,7 +7,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.UUID;
 import java.util.concurrent.Executors;
-import redis.clients.jedis.JedisPooled;
+import redis.clients.jedis.RedisClient;
 import redis.clients.jedis.params.SetParams;
 
 /** A web server with HikariCP and Jedis. In the buggy one, the lock lies inside the transaction. */
@@ -16,7 +16,7 @@ public class Shop {
   private static final String RELEASE =
       "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end";
 
-  private static void deposit(Connection db, JedisPooled redis, boolean buggy)
+  private static void deposit(Connection db, RedisClient redis, boolean buggy)
       throws SQLException, InterruptedException {
     var token = UUID.randomUUID().toString();
     while (redis.set(KEY, token, SetParams.setParams().nx().px(30000)) == null) {
@@ -46,7 +46,7 @@ public class Shop {
     pool.setJdbcUrl("jdbc:" + url.toString().replace(url.getUserInfo() + "@", ""));
     pool.setUsername(url.getUserInfo());
     pool.setAutoCommit(false);
-    var redis = new JedisPooled(URI.create(System.getenv("REDIS_URL")));
+    var redis = RedisClient.create(URI.create(System.getenv("REDIS_URL")));
     var port = Integer.parseInt(System.getenv("LEASEHOLD_PORT"));
     var server = HttpServer.create(new InetSocketAddress("127.0.0.1", port), 0);
     server.setExecutor(Executors.newCachedThreadPool());

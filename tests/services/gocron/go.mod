@@ -1,6 +1,6 @@
 module service
 
-go 1.24.0
+go 1.27.0
 
 require (
 	github.com/bsm/redislock v0.9.4
