@@ -27,6 +27,9 @@ from typing import Any
 
 FOLDER = os.path.dirname(os.path.realpath(__file__))
 STANDARD = os.path.dirname(os.__file__) + "/"
+# How many bytes of code lie between the places where one `await` runs and where it is
+# suspended. That depends on Python's version, but the next `await` is always further.
+SAME_AWAIT = 6
 # The own frame that has created the present task, and the instruction that it was at.
 creator: contextvars.ContextVar[tuple[FrameType, int] | None]
 creator = contextvars.ContextVar("creator", default=None)
@@ -87,8 +90,7 @@ def caller_of_task() -> FrameType | None:
     if not first:
         return None
     frame, instruction = creator.get() or (None, 0)
-    # A frame that is suspended is one instruction away from that of its `await`.
-    is_waiting = frame and abs(frame.f_lasti - instruction) <= 4
+    is_waiting = frame and abs(frame.f_lasti - instruction) <= SAME_AWAIT
     return own_frame(sys._getframe(), first) or (frame if is_waiting else None)
 
 
