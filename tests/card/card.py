@@ -158,7 +158,7 @@ def text_at(source: Path, place: str) -> str:
     with zipfile.ZipFile(source) as jar:
         names = [name.removesuffix(".class") for name in jar.namelist()]
     classes = [name for name in names if name.split("$")[0] == outer]
-    listing = output_of("javap", "-p", "-l", "-cp", source, *classes) if classes else ""
+    listing = output_of("javap", "-p", "-c", "-l", "-cp", source, *classes) if classes else ""
     methods = re.split(r"\n(?=  \S)", listing)
     return "\n".join(method.split("\n")[0] for method in methods if f" line {line}: " in method)
 
