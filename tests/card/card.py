@@ -11,7 +11,7 @@ import zipfile
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TypedDict
+from typing import Any, NotRequired, TypedDict
 
 import frameworks
 from takeover import TakeoverError
@@ -85,6 +85,8 @@ class Tested(TypedDict):
     plans: dict[str, dict[str, list[str]]]
     # The same for the findings whose plan has more than one copy of the program.
     copies: dict[str, dict[str, int]]
+    # By mode: the findings that are warnings, although their hazard may be an error elsewhere.
+    warnings: NotRequired[dict[str, list[str]]]
 
 
 class Results(TypedDict):
@@ -262,24 +264,31 @@ def store(
     )
     files: dict[Path, str] = {}
     for mode, hazards in runs.items():
+        warnings = new.setdefault("warnings", {}).setdefault(mode, [])
         verdicts, plans = new["verdicts"].setdefault(mode, {}), new["plans"].setdefault(mode, {})
         copies = new["copies"].setdefault(mode, {})
         old_plans = old["plans"][mode] if old and old["version"] == library.version else {}
         for hazard in hazards:
             name = hazard["name"]
             path = plan_path(library, mode, name)
-            results["hazards"][name] = Hazard(
-                severity=hazard["severity"], description=hazard["description"]
-            )
+            # A finding has its own severity, which must not become that of other libraries.
+            if hazard["verdict"] != "found" or name not in results["hazards"]:
+                results["hazards"][name] = Hazard(
+                    severity=hazard["severity"], description=hazard["description"]
+                )
             verdicts[name] = hazard["verdict"]
             if hazard["verdict"] == "found":
                 plans[name] = hazard["plan"] or []
+                if hazard["severity"] == "warning":
+                    warnings.append(name)
                 if (hazard["copies"] or 1) > 1:
                     copies[name] = hazard["copies"]
                 if hazard["plan_file"]:
                     files[path] = (ROOT / hazard["plan_file"]).read_text()
             elif name in old_plans and library.varies(mode, name):
                 verdicts[name], plans[name] = "found", old_plans[name]
+                if old and name in old.get("warnings", {}).get(mode, []):
+                    warnings.append(name)
                 if old and name in old["copies"][mode]:
                     copies[name] = old["copies"][mode][name]
                 if path.exists():
@@ -325,9 +334,14 @@ def table(header: list[str], rows: list[str]) -> str:
     return "\n".join([row(*header), "|" + "---|" * len(header), *rows])
 
 
-def label(results: Results, note: Note | None, hazard: str) -> str:
-    text = f"**{hazard}**" if results["hazards"][hazard]["severity"] == "error" else hazard
-    if note is not None:
+def is_error(results: Results, library: Library, mode: str, hazard: str) -> bool:
+    warnings = results["libraries"][library.name].get("warnings", {}).get(mode, [])
+    return results["hazards"][hazard]["severity"] == "error" and hazard not in warnings
+
+
+def label(results: Results, library: Library, mode: str, hazard: str) -> str:
+    text = f"**{hazard}**" if is_error(results, library, mode, hazard) else hazard
+    if note := library.note(mode, hazard):
         text = f"{hazard} (only a false log line)" if note.only_logged else text
         text += " †" * note.short_ttl + " ‡" * note.sometimes
     return text
@@ -335,8 +349,8 @@ def label(results: Results, note: Note | None, hazard: str) -> str:
 
 def summary_cell(results: Results, library: Library, mode: str) -> str:
     tested = results["libraries"][library.name]
-    found = sorted(tested["plans"][mode], key=lambda h: results["hazards"][h]["severity"])
-    lines = [label(results, library.note(mode, hazard), hazard) for hazard in found] or ["none"]
+    found = sorted(tested["plans"][mode], key=lambda h: not is_error(results, library, mode, h))
+    lines = [label(results, library, mode, hazard) for hazard in found] or ["none"]
     verdicts = list(tested["verdicts"][mode].values())
     for verdict in ("not_checked", "inconclusive"):
         if verdict in verdicts:
@@ -376,7 +390,7 @@ def findings(results: Results, library: Library, mode: str) -> list[str]:
                 plan = f"{copies[hazard]} copies, {plan}"
             if path.exists():
                 plan = f"[{plan}]({path.relative_to(REPORT.parent)})"
-            lines.append(f"  - {label(results, note, hazard)}: {plan}")
+            lines.append(f"  - {label(results, library, mode, hazard)}: {plan}")
         items.append("\n".join(lines))
     return items
 
@@ -415,7 +429,7 @@ def section(results: Results, library: Library) -> str:
 def render(results: Results, libraries: list[Library]) -> str:
     libraries = [library for library in libraries if library.name in results["libraries"]]
     hazards = [
-        row(label(results, None, name), hazard["description"])
+        row(f"**{name}**" if hazard["severity"] == "error" else name, hazard["description"])
         for name, hazard in results["hazards"].items()
     ]
     template = (CARD / "report.md.in").read_text()
