@@ -85,8 +85,8 @@ class Tested(TypedDict):
     plans: dict[str, dict[str, list[str]]]
     # The same for the findings whose plan has more than one copy of the program.
     copies: dict[str, dict[str, int]]
-    # By mode: the findings that are warnings, although their hazard may be an error elsewhere.
-    warnings: NotRequired[dict[str, list[str]]]
+    # By mode and hazard. A finding that is not here has its hazard's usual severity.
+    severities: NotRequired[dict[str, dict[str, str]]]
 
 
 class Results(TypedDict):
@@ -254,6 +254,11 @@ def plan_path(library: Library, mode: str, hazard: str) -> Path:
     return PLANS / library.name / mode / f"{hazard}.toml"
 
 
+def severity_of(results: Results, library: Library, mode: str, hazard: str) -> str:
+    severities = results["libraries"][library.name].get("severities", {}).get(mode, {})
+    return severities.get(hazard, results["hazards"][hazard]["severity"])
+
+
 def store(
     program: Path, results: Results, library: Library, runs: dict[str, list[dict[str, Any]]]
 ) -> None:
@@ -264,7 +269,7 @@ def store(
     )
     files: dict[Path, str] = {}
     for mode, hazards in runs.items():
-        warnings = new.setdefault("warnings", {}).setdefault(mode, [])
+        severities = new.setdefault("severities", {}).setdefault(mode, {})
         verdicts, plans = new["verdicts"].setdefault(mode, {}), new["plans"].setdefault(mode, {})
         copies = new["copies"].setdefault(mode, {})
         old_plans = old["plans"][mode] if old and old["version"] == library.version else {}
@@ -279,16 +284,14 @@ def store(
             verdicts[name] = hazard["verdict"]
             if hazard["verdict"] == "found":
                 plans[name] = hazard["plan"] or []
-                if hazard["severity"] == "warning":
-                    warnings.append(name)
+                severities[name] = hazard["severity"]
                 if (hazard["copies"] or 1) > 1:
                     copies[name] = hazard["copies"]
                 if hazard["plan_file"]:
                     files[path] = (ROOT / hazard["plan_file"]).read_text()
             elif name in old_plans and library.varies(mode, name):
                 verdicts[name], plans[name] = "found", old_plans[name]
-                if old and name in old.get("warnings", {}).get(mode, []):
-                    warnings.append(name)
+                severities[name] = severity_of(results, library, mode, name)
                 if old and name in old["copies"][mode]:
                     copies[name] = old["copies"][mode][name]
                 if path.exists():
@@ -334,13 +337,8 @@ def table(header: list[str], rows: list[str]) -> str:
     return "\n".join([row(*header), "|" + "---|" * len(header), *rows])
 
 
-def is_error(results: Results, library: Library, mode: str, hazard: str) -> bool:
-    warnings = results["libraries"][library.name].get("warnings", {}).get(mode, [])
-    return results["hazards"][hazard]["severity"] == "error" and hazard not in warnings
-
-
 def label(results: Results, library: Library, mode: str, hazard: str) -> str:
-    text = f"**{hazard}**" if is_error(results, library, mode, hazard) else hazard
+    text = f"**{hazard}**" if severity_of(results, library, mode, hazard) == "error" else hazard
     if note := library.note(mode, hazard):
         text = f"{hazard} (only a false log line)" if note.only_logged else text
         text += " †" * note.short_ttl + " ‡" * note.sometimes
@@ -349,7 +347,7 @@ def label(results: Results, library: Library, mode: str, hazard: str) -> str:
 
 def summary_cell(results: Results, library: Library, mode: str) -> str:
     tested = results["libraries"][library.name]
-    found = sorted(tested["plans"][mode], key=lambda h: not is_error(results, library, mode, h))
+    found = sorted(tested["plans"][mode], key=lambda h: severity_of(results, library, mode, h))
     lines = [label(results, library, mode, hazard) for hazard in found] or ["none"]
     verdicts = list(tested["verdicts"][mode].values())
     for verdict in ("not_checked", "inconclusive"):
