@@ -14,8 +14,8 @@ use rustix::time::{ClockId, clock_gettime};
 /// # Panics
 /// If it does not exist.
 pub fn program() -> PathBuf {
-    let built = leasehold_tests::build_directory().join("leasehold");
-    let program = std::env::var_os("LEASEHOLD").map_or(built, PathBuf::from);
+    let built = || leasehold_tests::build_directory().join("leasehold");
+    let program = std::env::var_os("LEASEHOLD").map_or_else(built, PathBuf::from);
     program.canonicalize().expect("the program exists; run `cargo build --release`")
 }
 
