@@ -43,7 +43,7 @@ jobs:
         with:
           init-shell: none
 
-      # Debian's are too old.
+      # Debian's Python and Java are too old.
       - name: Install Python, Java and Maven
         run: |
           micromamba create -y -q -p /opt/languages -c conda-forge "python=$(cat .python-version)" openjdk=25 maven

@@ -1,4 +1,4 @@
-"""The report card's program for aioredlock, which imports distutils: setuptools provides that."""
+"""The report card's program for aioredlock, which needs the distutils module of setuptools."""
 
 import asyncio
 import sys

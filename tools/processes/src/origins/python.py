@@ -27,8 +27,8 @@ from typing import Any
 
 FOLDER = os.path.dirname(os.path.realpath(__file__))
 STANDARD = os.path.dirname(os.__file__) + "/"
-# How many bytes of code lie between the places where one `await` runs and where it is
-# suspended. That depends on Python's version, but the next `await` is always further.
+# The most bytes of bytecode between where an `await` runs and where it is suspended.
+# The distance depends on the version of Python, but the next `await` is farther away.
 SAME_AWAIT = 6
 # The own frame that has created the present task, and the instruction that it was at.
 creator: contextvars.ContextVar[tuple[FrameType, int] | None]
