@@ -30,4 +30,6 @@ jobs:
         if: ${{ !cancelled() }}
         with:
           name: lock-results
-          path: leasehold-results
+          path: |
+            leasehold-results
+            lock.toml
