@@ -29,6 +29,7 @@ mod schedules;
 pub(crate) mod slowness;
 #[cfg(test)]
 pub(crate) mod stored_runs;
+mod stretched;
 mod table;
 mod tally;
 #[cfg(test)]

@@ -31,8 +31,8 @@ impl<P: Player> Campaign<'_, P> {
     /// looks like a lock counts as one, and a refusal if the runs are no basis for a test, as when the program fails.
     pub(super) fn learn(&self, results: &mut Results) -> Vec<Log> {
         self.runner.player.show(Progress::Phase("undisturbed runs", 2));
-        let logs = self.first_undisturbed_runs(results);
-        results.profile = learn(&logs, self.hints(), &BTreeSet::new());
+        let mut logs = self.first_undisturbed_runs(results);
+        results.profile = self.learn_from_unstretched(&mut logs);
         self.runner.fit_limits_to(&mut results.profile);
         results.refusal = refusal::of_runs(&logs);
         logs

@@ -334,6 +334,21 @@ fn a_timeout_at_the_end_of_the_work_is_told_from_a_cancellation() {
     }
 }
 
+/// Such a lease lasts for one round trip, so a stall after its grant is most of it.
+#[test]
+#[ignore = "slow"]
+fn work_after_an_early_release_is_learned_although_the_machine_stalls() {
+    IS_SINGLE_THREADED.set(true);
+    let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::ReleasesFirst));
+    let job = Job { is_silent: false, timeout: 600 * MS, ..job };
+    let load = Load { stalls_after_replies: 10, longest_stall: 200 * MS, ..Load::default() };
+    let is_missed = |seed: &u64| {
+        let program = Program::of_job(job, 1, Load { seed: *seed, ..load });
+        !crate::test_if(&program, &program.options, &|_| false).unwrap().profile.work.trails
+    };
+    assert_eq!(Vec::from_iter((0..100).filter(is_missed)), [0; 0]);
+}
+
 /// Plays the first run with a fault at a renewal with `lucky`, and all others with `usual`.
 struct LuckyOnce {
     lucky: Mutex<Option<Program>>,
