@@ -46,7 +46,7 @@ fn keeps_stalling(log: &Log, from: Micros, until: Micros) -> bool {
 /// stalls the machine, and no copy has the lock by then.
 ///
 /// The run without faults is the only one that can make `two_holders` clean, and one long stall may cover a whole job.
-/// Runs with faults last for a TTL or more, so a single stall is not held against them.
+/// Runs with faults last for a TTL or more, so a single stall counts only where it can hide their result.
 pub(super) fn may_hide_overlap(run: &Run<'_>) -> bool {
     let Run { log, lock, play, .. } = run;
     let admitted = run.first().admission().unwrap_or(0);
@@ -54,8 +54,30 @@ pub(super) fn may_hide_overlap(run: &Run<'_>) -> bool {
         has_heavy_stalls(log, lock, admitted, log.until)
     } else {
         keeps_stalling(log, admitted, log.until)
+            || has_delayed_a_fault(run)
+            || has_stalled_in_work_without_lease(run)
     };
     run.overlaps.first.is_none() && (is_too_busy || has_upset_a_copy(run, admitted))
+}
+
+/// Whether a fault has come right after a heavy stall, while the holder worked. Too little of its job may then be left.
+fn has_delayed_a_fault(run: &Run<'_>) -> bool {
+    let Some(began) = run.first().steps.first().map(|step| step.at) else { return false };
+    run.log.faults().any(|(at, ..)| {
+        at >= began && run.log.has_stalled(run.lock.tolerated_stall(), at - OUTPUT_LAG, at)
+    })
+}
+
+/// Whether the machine has stalled while a copy did steps without a known lease. Those are then read together, or have
+/// a break, and no longer look like work beside that of another copy.
+fn has_stalled_in_work_without_lease(run: &Run<'_>) -> bool {
+    // If leases are unknown, all steps of a correct program lack one.
+    let limit = if run.knows_leases() { HARMLESS_STALL } else { run.lock.tolerated_stall() };
+    run.copies.iter().any(|copy| {
+        let times = || copy.steps.iter().filter(|it| it.lease.is_none()).map(|it| it.at);
+        let span = times().next().zip(times().next_back());
+        span.is_some_and(|(first, last)| run.log.has_stalled(limit, first - OUTPUT_LAG, last))
+    })
 }
 
 /// Whether heavy stalls may have cost a lease that mattered `until` this time. With several copies, the stalls within

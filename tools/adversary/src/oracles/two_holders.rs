@@ -332,6 +332,23 @@ mod tests {
         case.missed(&format!("{denied}, 800 stall 600"));
     }
 
+    /// The first copy meets an error at its renewal, and releases the lock. The second takes over.
+    #[test]
+    fn one_stall_can_hide_the_overlap_that_follows_a_fault() {
+        let case = Case::new(Hazard::TwoHolders);
+        let start = "0 acquire, 100..500 work, 130 b acquire";
+        let passed_on = format!("{start}, 510 reset renew#1, 515 release, 540 b acquire");
+        let both = format!("{passed_on}, 550..650 b work, 600..700 work");
+        case.violated(&format!("{both}, 750..1250 b work, 800..1200 work"), "had released");
+        let read_together = ["1200 work, 1200 b work"; 5].join(", ");
+        case.missed(&format!("{both}, 1200 stall 480, {read_together}, 1250 b work"));
+        let delayed = "910 stall 390, 910 work, 910 work, 910 work, 910 work, 920 reset renew#1";
+        case.missed(&format!("{start}, {delayed}, 925 release, 940 b acquire, 950..1550 b work"));
+        // A copy that stops in time is not played again for a stall under the lease of either.
+        case.held(&format!("{passed_on}, 550..1550 b work, 1200 stall 480"));
+        case.held(&format!("{passed_on}, 550..1550 b work, 400 stall 250"));
+    }
+
     /// The first copy is paused after a step, and goes on when the second has done two.
     const PAUSE: &str = "0 acquire, 100 work, 100 pause work#1, 2200 b acquire, 2301 resume";
 
