@@ -11,7 +11,7 @@ import zipfile
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, NotRequired, TypedDict
+from typing import Any, TypedDict
 
 import frameworks
 from takeover import TakeoverError
@@ -85,8 +85,8 @@ class Tested(TypedDict):
     plans: dict[str, dict[str, list[str]]]
     # The same for the findings whose plan has more than one copy of the program.
     copies: dict[str, dict[str, int]]
-    # By mode and hazard. A finding that is not here has its hazard's usual severity.
-    severities: NotRequired[dict[str, dict[str, str]]]
+    # Of each finding, by mode and hazard.
+    severities: dict[str, dict[str, str]]
 
 
 class Results(TypedDict):
@@ -255,8 +255,7 @@ def plan_path(library: Library, mode: str, hazard: str) -> Path:
 
 
 def severity_of(results: Results, library: Library, mode: str, hazard: str) -> str:
-    severities = results["libraries"][library.name].get("severities", {}).get(mode, {})
-    return severities.get(hazard, results["hazards"][hazard]["severity"])
+    return results["libraries"][library.name]["severities"][mode][hazard]
 
 
 def store(
@@ -265,11 +264,16 @@ def store(
     """Replaces the library's verdicts and plans. Keeps a finding that shows only sometimes."""
     old = results["libraries"].get(library.name)
     new = Tested(
-        version=library.version, measured_with=version_of(program), verdicts={}, plans={}, copies={}
+        version=library.version,
+        measured_with=version_of(program),
+        verdicts={},
+        plans={},
+        copies={},
+        severities={},
     )
     files: dict[Path, str] = {}
     for mode, hazards in runs.items():
-        severities = new.setdefault("severities", {}).setdefault(mode, {})
+        severities = new["severities"].setdefault(mode, {})
         verdicts, plans = new["verdicts"].setdefault(mode, {}), new["plans"].setdefault(mode, {})
         copies = new["copies"].setdefault(mode, {})
         old_plans = old["plans"][mode] if old and old["version"] == library.version else {}
