@@ -347,9 +347,9 @@ fn a_cell_finds_a_hazard_that_it_does_not_aim_at() {
 #[test]
 #[ignore = "slow"]
 fn a_waiter_that_replaces_a_rivals_key_is_accused_only_if_it_does_that_to_a_live_copy_nightly() {
-    let verdict = |may_take_over: &str| {
+    let verdict = |millis: &str, may_take_over: &str| {
         let job = format!(
-            r#"now=$(date +%s%3N); token=until-$((now + 2000))
+            r#"now=$(date +%s{millis}); token=until-$((now + 2000))
             take lock:a || {{
                 ask EVAL "return tonumber(redis.call('getrange', KEYS[1], 6, -1))" 1 lock:a || exit 1
                 (({may_take_over})) && ask SET lock:a $token XX PX 2000 || exit 0
@@ -357,8 +357,10 @@ fn a_waiter_that_replaces_a_rivals_key_is_accused_only_if_it_does_that_to_a_live
         );
         Tested::script(&["--key", "lock:a"], &job).hazard("renews_anothers_lock")["verdict"].clone()
     };
-    assert_ne!(verdict("${reply#:} < now"), "found");
-    assert_eq!(verdict("1"), "found");
+    assert_ne!(verdict("%3N", "${reply#:} < now"), "found");
+    assert_eq!(verdict("%3N", "1"), "found");
+    // With whole seconds, two copies nearly always have the same token.
+    assert_eq!(verdict("000", "1"), "found");
 }
 
 #[test]

@@ -204,9 +204,14 @@ impl<P: Player> Campaign<'_, P> {
         };
         let waiter = &pair.others()[0];
         let has_intruded = waiter.requests.iter().any(|it| {
-            it.request.key == lease.key
-                && lease.covers(it.at)
-                && matches!(it.request.effect(), Effect::Replaced | Effect::Removed)
+            let takes_key = match it.request.effect() {
+                Effect::Replaced | Effect::Removed => true,
+                // Copies that start together may have the same token, as when that is a time. The takeover then
+                // changes only the TTL.
+                Effect::Renewed => it.request.signature == takeover.request.signature,
+                Effect::None | Effect::Added | Effect::Counted | Effect::Armed => false,
+            };
+            it.request.key == lease.key && lease.covers(it.at) && takes_key
         });
         let decided =
             waiter.exit().unwrap_or(Micros::MAX).min(asked + SLOW_START * (takeover.at - denied));
