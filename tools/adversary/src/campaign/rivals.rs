@@ -206,7 +206,7 @@ impl<P: Player> Campaign<'_, P> {
         let has_intruded = waiter.requests.iter().any(|it| {
             let takes_key = match it.request.effect() {
                 Effect::Replaced | Effect::Removed => true,
-                // Copies that start together may have the same token, as when that is a time. The takeover then
+                // Copies that start together may have the same token, such as a timestamp. The takeover then
                 // changes only the TTL.
                 Effect::Renewed => it.request.signature == takeover.request.signature,
                 Effect::None | Effect::Added | Effect::Counted | Effect::Armed => false,

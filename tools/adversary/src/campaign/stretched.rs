@@ -1,7 +1,7 @@
 //! Repeats the undisturbed runs in which a busy machine has stretched a lease that lasts only a moment.
 //!
-//! The length of such a lease decides whether the lines after it are its work, and whether its lock guards a job. To
-//! subtract the stalls would not do: a program may have worked during them, and would then be accused.
+//! The length of such a lease decides whether the lines after it are its work, and whether its lock guards a job.
+//! Subtracting the stalls instead could accuse a correct program, which may have worked during them.
 
 use std::collections::BTreeSet;
 
@@ -48,7 +48,7 @@ fn may_have_escaped(profile: &Profile) -> bool {
     profile.work.after_release.is_some() && !profile.has_work()
 }
 
-/// Whether the leases of a lock consist of little but stalls, and one has become long enough to change what is learned.
+/// Whether all leases of a lock are empty apart from stalls, and one has become long enough to change what is learned.
 fn has_stretched_lease(profile: &Profile, log: &Log) -> bool {
     if log.stalls().next().is_none() {
         return false;

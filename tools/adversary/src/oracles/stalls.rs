@@ -68,8 +68,8 @@ fn has_delayed_a_fault(run: &Run<'_>) -> bool {
     })
 }
 
-/// Whether the machine has stalled while a copy did steps without a known lease. Those are then read together, or have
-/// a break, and no longer look like work beside that of another copy.
+/// Whether the machine has stalled while a copy did steps without a known lease. The steps are then read together, or
+/// with a gap, so their times no longer show an overlap with another copy.
 fn has_stalled_in_work_without_lease(run: &Run<'_>) -> bool {
     // If leases are unknown, all steps of a correct program lack one.
     let limit = if run.knows_leases() { HARMLESS_STALL } else { run.lock.tolerated_stall() };

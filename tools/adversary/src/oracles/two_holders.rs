@@ -344,7 +344,7 @@ mod tests {
         case.missed(&format!("{both}, 1200 stall 480, {read_together}, 1250 b work"));
         let delayed = "910 stall 390, 910 work, 910 work, 910 work, 910 work, 920 reset renew#1";
         case.missed(&format!("{start}, {delayed}, 925 release, 940 b acquire, 950..1550 b work"));
-        // A copy that stops in time is not played again for a stall under the lease of either.
+        // If the first copy stops in time, a stall during either lease does not void the run.
         case.held(&format!("{passed_on}, 550..1550 b work, 1200 stall 480"));
         case.held(&format!("{passed_on}, 550..1550 b work, 400 stall 250"));
     }

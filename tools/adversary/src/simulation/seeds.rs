@@ -334,7 +334,7 @@ fn a_timeout_at_the_end_of_the_work_is_told_from_a_cancellation() {
     }
 }
 
-/// Such a lease lasts for one round trip, so a stall after its grant is most of it.
+/// A lease that is released at once lasts for one round trip, so any stall makes it many times longer.
 #[test]
 #[ignore = "slow"]
 fn work_after_an_early_release_is_learned_although_the_machine_stalls() {
