@@ -16,6 +16,7 @@ mod optional;
 pub(crate) mod parallel;
 mod playing;
 mod progress;
+mod prolonged;
 mod proof;
 mod recovery;
 mod refusal;
@@ -29,7 +30,6 @@ mod schedules;
 pub(crate) mod slowness;
 #[cfg(test)]
 pub(crate) mod stored_runs;
-mod stretched;
 mod table;
 mod tally;
 #[cfg(test)]

@@ -32,7 +32,7 @@ impl<P: Player> Campaign<'_, P> {
     pub(super) fn learn(&self, results: &mut Results) -> Vec<Log> {
         self.runner.player.show(Progress::Phase("undisturbed runs", 2));
         let mut logs = self.first_undisturbed_runs(results);
-        results.profile = self.learn_from_unstretched(&mut logs);
+        results.profile = self.learn_despite_stalls(&mut logs);
         self.runner.fit_limits_to(&mut results.profile);
         results.refusal = refusal::of_runs(&logs);
         logs
@@ -164,7 +164,7 @@ impl<P: Player> Campaign<'_, P> {
     /// Whether a run has used any key that looks like a lock. A program may exit with 0 without getting that far, so
     /// its exit code alone does not show that a run went well.
     pub(super) fn has_lock(&self, log: &Log) -> bool {
-        !learn(std::slice::from_ref(log), self.hints(), &BTreeSet::new()).locks.is_empty()
+        !self.learn_from(std::slice::from_ref(log)).locks.is_empty()
     }
 
     /// Returns the two undisturbed runs that the program is first learned from. It takes two to tell what stays the
@@ -204,7 +204,7 @@ impl<P: Player> Campaign<'_, P> {
         let has_lock = self.has_lock(first);
         let is_alike = |log: &Log| log.has_succeeded() && self.has_lock(log) == has_lock;
         let (alike, mut unlike): (Vec<Log>, _) = [one, other].into_iter().partition(is_alike);
-        let profile = learn(std::slice::from_ref(first), self.hints(), &BTreeSet::new());
+        let profile = self.learn_from(std::slice::from_ref(first));
         if let Some(hung) = unlike.iter().position(|log| hangs_at_lock(&profile, log)) {
             return vec![unlike.swap_remove(hung)];
         }
@@ -220,7 +220,7 @@ impl<P: Player> Campaign<'_, P> {
     /// lease that has expired. A second run is then played to confirm it, so that the user learns the cause and is not
     /// just told that the command must succeed. If the command has not exited, only an expired lease counts.
     fn may_have_failed_by_lock(&self, log: &Log) -> bool {
-        let profile = learn(std::slice::from_ref(log), self.hints(), &BTreeSet::new());
+        let profile = self.learn_from(std::slice::from_ref(log));
         let has_exited = matches!(log.end, End::Exited(_));
         if !locks_with_left_keys(&profile, log).is_empty() {
             return true;

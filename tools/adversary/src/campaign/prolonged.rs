@@ -1,4 +1,4 @@
-//! Repeats the undisturbed runs in which a busy machine has stretched a lease that lasts only a moment.
+//! Repeats the undisturbed runs in which a busy machine has prolonged a lease that lasts only a moment.
 //!
 //! The length of such a lease decides whether the lines after it are its work, and whether its lock guards a job.
 //! Subtracting the stalls instead could accuse a correct program, which may have worked during them.
@@ -16,31 +16,47 @@ use crate::inference::{learn, with_roles};
 use crate::log::{Log, Micros};
 
 impl<P: Player> Campaign<'_, P> {
-    /// Learns the program from its undisturbed runs, and replaces those with a stretched lease, a few times at most.
+    /// Learns the program from its undisturbed runs, and replaces those with a prolonged lease.
     ///
     /// Short stalls and those of the program alone are not logged. So if only one run shows work that has escaped its
     /// lease, the other is repeated once, and the majority of the three decides.
-    pub(super) fn learn_from_unstretched(&self, logs: &mut [Log]) -> Profile {
-        let learn_from = |logs: &[Log]| learn(logs, self.hints(), &BTreeSet::new());
-        let trails = |log: &Log| learn_from(std::slice::from_ref(log)).work.trails;
-        let mut profile = learn_from(logs);
-        let mut has_voted = false;
+    pub(super) fn learn_despite_stalls(&self, logs: &mut [Log]) -> Profile {
+        let profile = self.replace_prolonged(logs);
+        let Some(index) = self.run_without_escaped_work(&profile, logs) else { return profile };
+        logs[index] = self.runner.run(None);
+        self.replace_prolonged(logs)
+    }
+
+    /// Replaces the runs in which a logged stall has prolonged a lease, a few times at most, and learns from the rest.
+    fn replace_prolonged(&self, logs: &mut [Log]) -> Profile {
+        let mut profile = self.learn_from(logs);
         for _ in 1..ROUNDS * logs.len() {
-            let mut suspect = logs.iter().position(|log| has_stretched_lease(&profile, log));
-            if suspect.is_none() && !has_voted && may_have_escaped(&profile) {
-                has_voted = true;
-                suspect = logs.iter().position(|log| !trails(log));
-                suspect = suspect.filter(|_| logs.iter().any(trails));
-            }
-            // A run that has failed must stay, because the user is told of it.
-            let Some(index) = suspect.filter(|_| logs.iter().all(Log::has_succeeded)) else {
-                break;
-            };
+            let prolonged = logs.iter().position(|log| has_prolonged_lease(&profile, log));
+            let Some(index) = prolonged.filter(|_| may_replace(logs)) else { break };
             logs[index] = self.runner.run(None);
-            profile = learn_from(logs);
+            profile = self.learn_from(logs);
         }
         profile
     }
+
+    /// The index of a run that shows no work after its release, although another does.
+    fn run_without_escaped_work(&self, profile: &Profile, logs: &[Log]) -> Option<usize> {
+        if !may_have_escaped(profile) || !may_replace(logs) {
+            return None;
+        }
+        let trails = Vec::from_iter(logs.chunks(1).map(|log| self.learn_from(log).work.trails));
+        trails.iter().position(|it| !it).filter(|_| trails.contains(&true))
+    }
+
+    /// A profile in which each key that looks like a lock counts as one.
+    pub(super) fn learn_from(&self, logs: &[Log]) -> Profile {
+        learn(logs, self.hints(), &BTreeSet::new())
+    }
+}
+
+/// A run that has failed must stay, because the user is told of it.
+fn may_replace(logs: &[Log]) -> bool {
+    logs.iter().all(Log::has_succeeded)
 }
 
 /// Whether lines repeat after a release, and neither they nor any others were taken for work.
@@ -49,7 +65,7 @@ fn may_have_escaped(profile: &Profile) -> bool {
 }
 
 /// Whether all leases of a lock are empty apart from stalls, and one has become long enough to change what is learned.
-fn has_stretched_lease(profile: &Profile, log: &Log) -> bool {
+fn has_prolonged_lease(profile: &Profile, log: &Log) -> bool {
     if log.stalls().next().is_none() {
         return false;
     }
@@ -105,7 +121,7 @@ mod tests {
         };
         let campaign = Campaign::new(&player, &options);
         let profile =
-            campaign.learn_from_unstretched(&mut [(); 2].map(|()| campaign.runner.run(None)));
+            campaign.learn_despite_stalls(&mut [(); 2].map(|()| campaign.runner.run(None)));
         (profile, campaign.runner.finish().unwrap())
     }
 
