@@ -11,6 +11,7 @@ mod explore;
 mod first_run;
 mod follow_ups;
 mod incidental;
+mod late_renewer;
 mod next_run;
 mod optional;
 pub(crate) mod parallel;

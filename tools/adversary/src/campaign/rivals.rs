@@ -4,6 +4,7 @@
 //! fencing token makes the storage reject the holder's writes. And its key is old, so it may not keep the program out.
 
 use super::Campaign;
+use super::late_renewer::with_late_renewer;
 use super::parallel::in_parallel;
 use super::runner::Player;
 use super::scenarios::Scenario;
@@ -151,17 +152,29 @@ impl<P: Player> Campaign<'_, P> {
         })
     }
 
-    /// Plays the plan of a finding again, with a real second copy in place of the imitated rival. The holder counts as
-    /// stopped only if two runs in a row show that; the first run that shows anything else decides. Nothing is played
-    /// unless the lock is known to keep a second copy out, and steps of work show who uses it.
+    /// Whether a successor prevents a finding. After a pause, a refused renewal may stop the holder just as fast, which
+    /// is luck and no fencing. So the holder must not work on if that renewal gets no answer.
     fn play_beside_successor(&self, profile: &Profile, finding: &Finding) -> Succession {
-        let mut plan = Plan { others: 1, ..finding.plan.clone() };
+        let play = |plan: &Plan| self.succession_with(profile, finding.lock, plan);
+        let succession = play(&finding.plan);
+        let without_refusal = with_late_renewer(&profile.locks[finding.lock], &finding.plan)
+            .filter(|_| succession == Succession::HolderStops)
+            .map(|plan| play(&plan));
+        // A fenced holder may stop before its renewal is due, so that the second fault never happens.
+        without_refusal.filter(|it| *it != Succession::Unknown).unwrap_or(succession)
+    }
+
+    /// Plays a plan with a real second copy in place of the imitated rival. The holder counts as stopped only if two
+    /// runs in a row show that; the first run that shows anything else decides. Nothing is played unless the lock is
+    /// known to keep a second copy out, and steps of work show who uses it.
+    fn succession_with(&self, profile: &Profile, lock: usize, plan: &Plan) -> Succession {
+        let mut plan = Plan { others: 1, ..plan.clone() };
         // The key is only deleted and not given to a rival, so that the second copy can take it.
         for step in plan.steps.iter_mut().filter(|step| step.removes_key()) {
             step.fault = Fault::Amnesia;
         }
-        let play = Play::new(profile, finding.lock, plan);
-        if !can_show_successor(profile, finding.lock) {
+        let play = Play::new(profile, lock, plan);
+        if !can_show_successor(profile, lock) {
             return Succession::Unknown;
         }
         let runs = self.unspoilt_runs(&play);

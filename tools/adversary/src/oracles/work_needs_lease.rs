@@ -218,11 +218,20 @@ fn hazard_of(run: &Run<'_>, work: &Unprotected, last_fault: Option<Step>) -> Opt
     match work.kind {
         Lapse::Overruns => None,
         _ if step.fault == Fault::Pause => Some(Hazard::WorksAfterPause),
+        Lapse::GoesOn if is_renewal_after_pause(run, step) => Some(Hazard::WorksAfterPause),
         Lapse::GoesOn if has_released_early(run, work, step) => Some(Hazard::TwoHolders),
         Lapse::GoesOn => hazard_of_late_work(run, &work.key, step),
         Lapse::Starts if is_step_in_flight(run, step) => None,
         Lapse::Starts => Some(hazard_of_start(run, work, step)),
     }
+}
+
+/// Whether this `step` leaves the first renewal after a pause without an answer. The lease has ended before that. The
+/// replay of a plan that was saved for `works_after_expiry` keeps that name.
+fn is_renewal_after_pause(run: &Run<'_>, step: Step) -> bool {
+    let [pause, last] = run.play.plan.steps[..] else { return false };
+    let is_unanswered = step == last && step == Step::first(Fault::Partition, Role::Renew);
+    pause.fault == Fault::Pause && is_unanswered && !run.play.asks_for(Hazard::WorksAfterExpiry)
 }
 
 /// Whether a job that asks its server before each step has only done the one that a late reply has allowed. That step is

@@ -25,7 +25,7 @@ use crate::guesses::thresholds::OUTPUT_LAG;
 use crate::log::{Event, Log, MS, Micros, SECOND};
 use crate::oracles::judgement::judge;
 use crate::profile::Fencing;
-use crate::results::{Results, Scope, Verdict};
+use crate::results::{Outcome, Results, Scope, Verdict};
 use crate::{
     Conclusion, Fault, Hazard, Headline, Options, Order, Play, Player, Policy, Progress, Task,
 };
@@ -349,8 +349,9 @@ fn work_after_an_early_release_is_learned_although_the_machine_stalls() {
     assert_eq!(Vec::from_iter((0..100).filter(is_missed)), [0; 0]);
 }
 
-/// Plays the first run with a fault at a renewal with `lucky`, and all others with `usual`.
+/// Plays the first run that looks for `aim` with `lucky`, and all others with `usual`.
 struct LuckyOnce {
+    aim: Hazard,
     lucky: Mutex<Option<Program>>,
     usual: Program,
 }
@@ -359,7 +360,7 @@ impl Player for LuckyOnce {
     type Error = ();
 
     fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Log, ()> {
-        let is_aimed = |play: &Play| play.wanted.contains(&Hazard::RenewsAnothersLock);
+        let is_aimed = |play: &Play| play.wanted.contains(&self.aim);
         let lucky =
             self.lucky.lock().unwrap().take_if(|_| order.play.as_ref().is_some_and(is_aimed));
         lucky.as_ref().unwrap_or(&self.usual).play(order, started)
@@ -368,17 +369,50 @@ impl Player for LuckyOnce {
     fn show(&self, _: Progress<'_>) {}
 }
 
+fn outcome_if_lucky_once(aim: Hazard, lucky: Job, usual: Job) -> Outcome {
+    let [lucky, usual] = [lucky, usual].map(|job| Program::of_job(job, 1, Load::default()));
+    let player = LuckyOnce { aim, lucky: Mutex::new(Some(lucky)), usual };
+    let results = crate::test(&player, &player.usual.options).unwrap();
+    assert!(player.lucky.into_inner().unwrap().is_none());
+    results.outcomes[&(aim, Scope::Program)].clone()
+}
+
 #[test]
 #[ignore = "slow"]
 fn a_finding_of_a_plan_that_hit_by_luck_is_confirmed_with_another_plan() {
     let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::BlindExpire));
     let job = Job { ttl: 4 * SECOND, steps: 8, pace: 100 * MS, is_silent: false, ..job };
-    let program = |renewer_start| Program::of_job(Job { renewer_start, ..job }, 1, Load::default());
-    let player = LuckyOnce { lucky: Mutex::new(Some(program(0))), usual: program(50 * MS) };
-    let results = crate::test(&player, &player.usual.options).unwrap();
-    let outcome = &results.outcomes[&(Hazard::RenewsAnothersLock, Scope::Program)];
-    assert!(player.lucky.into_inner().unwrap().is_none());
+    let usual = Job { renewer_start: 50 * MS, ..job };
+    let outcome = outcome_if_lucky_once(Hazard::RenewsAnothersLock, job, usual);
     assert_eq!(outcome.verdict, Verdict::Found, "{outcome:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn work_after_a_pause_that_depends_on_a_late_renewer_is_confirmed() {
+    IS_SINGLE_THREADED.set(true);
+    let hazard = Hazard::WorksAfterPause;
+    for mistake in [Mistake::NoDeadline, Mistake::RenewerQuits] {
+        let job = draw_job(&mut Rng::new(0, 0), Some(mistake));
+        let job = Job { ttl: 3 * SECOND, steps: 60, pace: 100 * MS, is_silent: false, ..job };
+        let late = Job { renewer_start: job.pace, ..job };
+        let outcome = outcome_if_lucky_once(hazard, late, job);
+        assert_eq!(outcome.verdict, Verdict::Found, "{outcome:?}");
+        assert_eq!(plan_text(&outcome.finding.unwrap().plan), "pause work#1, partition renew#1");
+        // The new plan must not accuse a job that has a deadline.
+        let outcome = outcome_if_lucky_once(hazard, late, Job { mistake: None, ..job });
+        assert_ne!(outcome.verdict, Verdict::Found, "{outcome:?}");
+    }
+    for renewer_start in [0, 100 * MS] {
+        let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::NoDeadline));
+        let job = Job { ttl: 3 * SECOND, steps: 60, pace: 100 * MS, is_silent: false, ..job };
+        let fenced = Job { mistake: None, is_fenced: true, renewer_start, ..job };
+        assert_eq!(verdict_when_idle(fenced, hazard), Verdict::Clean, "{renewer_start}");
+    }
+    // Here the race is real, and lies in the machine's jitter.
+    for case in [704, 2084].map(Case::draw) {
+        assert_eq!(case.violation(&case.test().0), None);
+    }
 }
 
 #[test]
