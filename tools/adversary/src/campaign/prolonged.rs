@@ -3,8 +3,6 @@
 //! The length of such a lease decides whether the lines after it are its work, and whether its lock guards a job.
 //! Subtracting the stalls instead could accuse a correct program, which may have worked during them.
 
-use std::collections::BTreeSet;
-
 use super::Campaign;
 use super::runner::Player;
 use super::tally::ROUNDS;
@@ -12,7 +10,7 @@ use crate::Profile;
 use crate::analysis::activity::Activity;
 use crate::analysis::ledger::Lease;
 use crate::guesses::thresholds::{BEAT, BRIEF_LEASE, EMPTY_LEASE};
-use crate::inference::{learn, with_roles};
+use crate::inference::with_roles;
 use crate::log::{Log, Micros};
 
 impl<P: Player> Campaign<'_, P> {
@@ -22,7 +20,7 @@ impl<P: Player> Campaign<'_, P> {
     /// lease, the other is repeated once, and the majority of the three decides.
     pub(super) fn learn_despite_stalls(&self, logs: &mut [Log]) -> Profile {
         let profile = self.replace_prolonged(logs);
-        let Some(index) = self.run_without_escaped_work(&profile, logs) else { return profile };
+        let Some(index) = self.index_of_dissenting_run(&profile, logs) else { return profile };
         logs[index] = self.runner.run(None);
         self.replace_prolonged(logs)
     }
@@ -40,17 +38,12 @@ impl<P: Player> Campaign<'_, P> {
     }
 
     /// The index of a run that shows no work after its release, although another does.
-    fn run_without_escaped_work(&self, profile: &Profile, logs: &[Log]) -> Option<usize> {
+    fn index_of_dissenting_run(&self, profile: &Profile, logs: &[Log]) -> Option<usize> {
         if !may_have_escaped(profile) || !may_replace(logs) {
             return None;
         }
         let trails = Vec::from_iter(logs.chunks(1).map(|log| self.learn_from(log).work.trails));
         trails.iter().position(|it| !it).filter(|_| trails.contains(&true))
-    }
-
-    /// A profile in which each key that looks like a lock counts as one.
-    pub(super) fn learn_from(&self, logs: &[Log]) -> Profile {
-        learn(logs, self.hints(), &BTreeSet::new())
     }
 }
 

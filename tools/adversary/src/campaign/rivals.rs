@@ -152,8 +152,8 @@ impl<P: Player> Campaign<'_, P> {
         })
     }
 
-    /// Whether a successor prevents a finding. After a pause, a refused renewal may stop the holder just as fast, which
-    /// is luck and no fencing. So the holder must not work on if that renewal gets no answer.
+    /// Whether a successor prevents a finding. After a pause, a refused renewal can stop the holder as quickly as a
+    /// fencing token would. To tell them apart, the plan is also played with that renewal left unanswered.
     fn play_beside_successor(&self, profile: &Profile, finding: &Finding) -> Succession {
         let play = |plan: &Plan| self.succession_with(profile, finding.lock, plan);
         let succession = play(&finding.plan);

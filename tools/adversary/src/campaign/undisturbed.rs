@@ -38,6 +38,11 @@ impl<P: Player> Campaign<'_, P> {
         logs
     }
 
+    /// A profile in which each key that looks like a lock counts as one.
+    pub(super) fn learn_from(&self, logs: &[Log]) -> Profile {
+        learn(logs, self.hints(), &BTreeSet::new())
+    }
+
     /// Decides which keys are tested as locks, since a key that only looks like one may be a cache entry. The
     /// `contended` keys have turned a copy away in a schedule. If the program is refused, the results get the lines of
     /// its output that may tell the user why.

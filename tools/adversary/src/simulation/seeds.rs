@@ -387,29 +387,40 @@ fn a_finding_of_a_plan_that_hit_by_luck_is_confirmed_with_another_plan() {
     assert_eq!(outcome.verdict, Verdict::Found, "{outcome:?}");
 }
 
+fn job_of_two_ttls(mistake: Mistake) -> Job {
+    let job = draw_job(&mut Rng::new(0, 0), Some(mistake));
+    Job { ttl: 3 * SECOND, steps: 60, pace: 100 * MS, is_silent: false, ..job }
+}
+
 #[test]
 #[ignore = "slow"]
 fn work_after_a_pause_that_depends_on_a_late_renewer_is_confirmed() {
     IS_SINGLE_THREADED.set(true);
     let hazard = Hazard::WorksAfterPause;
-    for mistake in [Mistake::NoDeadline, Mistake::RenewerQuits] {
-        let job = draw_job(&mut Rng::new(0, 0), Some(mistake));
-        let job = Job { ttl: 3 * SECOND, steps: 60, pace: 100 * MS, is_silent: false, ..job };
+    for job in [Mistake::NoDeadline, Mistake::RenewerQuits].map(job_of_two_ttls) {
         let late = Job { renewer_start: job.pace, ..job };
         let outcome = outcome_if_lucky_once(hazard, late, job);
         assert_eq!(outcome.verdict, Verdict::Found, "{outcome:?}");
         assert_eq!(plan_text(&outcome.finding.unwrap().plan), "pause work#1, partition renew#1");
-        // The new plan must not accuse a job that has a deadline.
+        // The second plan must not accuse a job that has a deadline.
         let outcome = outcome_if_lucky_once(hazard, late, Job { mistake: None, ..job });
         assert_ne!(outcome.verdict, Verdict::Found, "{outcome:?}");
     }
-    for renewer_start in [0, 100 * MS] {
-        let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::NoDeadline));
-        let job = Job { ttl: 3 * SECOND, steps: 60, pace: 100 * MS, is_silent: false, ..job };
-        let fenced = Job { mistake: None, is_fenced: true, renewer_start, ..job };
-        assert_eq!(verdict_when_idle(fenced, hazard), Verdict::Clean, "{renewer_start}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_fenced_job_is_acquitted_however_late_its_renewer_starts() {
+    let job = Job { mistake: None, is_fenced: true, ..job_of_two_ttls(Mistake::NoDeadline) };
+    for renewer_start in [0, job.pace] {
+        let verdict = verdict_when_idle(Job { renewer_start, ..job }, Hazard::WorksAfterPause);
+        assert_eq!(verdict, Verdict::Clean, "{renewer_start}");
     }
-    // Here the race is real, and lies in the machine's jitter.
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_race_between_the_pause_and_the_renewer_leaves_nothing_inconclusive() {
     for case in [704, 2084].map(Case::draw) {
         assert_eq!(case.violation(&case.test().0), None);
     }
