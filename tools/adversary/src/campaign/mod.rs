@@ -23,6 +23,7 @@ mod recovery;
 mod refusal;
 mod renewals;
 mod replay;
+mod reply_in_time;
 mod rivals;
 mod rows;
 mod runner;

@@ -254,22 +254,6 @@ impl<P: Player> Campaign<'_, P> {
         self.with_earlier_grant(play, log, judgement)
     }
 
-    /// Repeats a run with ever shorter delays until the program accepts its slow reply, or has failed.
-    fn with_reply_in_time(&self, play: &Play, mut judgement: Judgement) -> Judgement {
-        for _ in 0..ROUNDS {
-            let has_failed = judgement
-                .findings
-                .iter()
-                .any(|(hazard, _)| Hazard::WORK_AFTER_LOSS.contains(hazard));
-            if judgement.shorter_delay.is_none() || has_failed {
-                break;
-            }
-            let sooner = Play { longest_reply: judgement.shorter_delay, ..play.clone() };
-            judgement = judge(&sooner, &self.runner.run(Some(&sooner)));
-        }
-        judgement
-    }
-
     /// Replays the plans of the findings that were seen only once and are wanted, since a finding must recur before
     /// the program is accused. The run that has shown it is the first of the `rounds`. If all jobs take the same time,
     /// it should recur at once, so one run is tried first. Otherwise a round has two, unless runs take turns.

@@ -4,7 +4,7 @@ use leasehold_history::Severity;
 
 use super::hang_up::{HangUp, hang_up, timed_out_early};
 use super::hit::{escaped_pause, unplayed_fault};
-use super::slow_reply::shorter_delay;
+use super::slow_reply::{Shorter, shorter_delay};
 use super::void::{Void, why_void};
 use super::{Basis, ORACLES, Violation, oracle_of, stalls};
 use crate::analysis::Run;
@@ -45,7 +45,7 @@ pub(crate) struct Judgement {
     /// long it had waited. One run cannot tell the two apart.
     pub(crate) cancelled_after: Option<Micros>,
     /// If the program has given up on a reply that was to be just in time: how long that may take in the next run.
-    pub(crate) shorter_delay: Option<Micros>,
+    pub(crate) shorter_delay: Option<Shorter>,
     /// What a single copy has done around its fault, if the run counts.
     pub(crate) observed: Option<Observed>,
     /// The whole run, if its play asks for that.

@@ -7,23 +7,31 @@ use crate::guesses::thresholds::{GRACE, OUTPUT_LAG};
 use crate::log::{Event, Events, Micros};
 use crate::{Fault, Role};
 
+/// The delay of a reply in another run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Shorter {
+    pub(crate) delay: Micros,
+    /// Whether it is half of the rejected delay, because no timeout has shown. A longer one may then be accepted too.
+    pub(crate) is_halved: bool,
+}
+
 /// The delay for another run, if the program has not accepted the slow reply of this one. That is a little less than
 /// its timeout. If no timeout shows, the delay is halved, for as long as work that is so late could be seen. A
 /// program that rejects even the shortest of these replies cannot be misled by one, so that run counts.
-pub(crate) fn shorter_delay(run: &Run<'_>) -> Option<Micros> {
+pub(crate) fn shorter_delay(run: &Run<'_>) -> Option<Shorter> {
     let slow = slow_requests(run).next()?;
     let replied = slow.request.replied.unwrap_or(run.log.until);
-    let delay = replied - slow.request.arrived;
-    let before = |end: Micros| end - slow.request.arrived - OUTPUT_LAG;
+    let half = Shorter { delay: (replied - slow.request.arrived) / 2, is_halved: true };
+    let before = |end| Shorter { delay: end - slow.request.arrived - OUTPUT_LAG, is_halved: false };
     if let Some(hang_up) = hang_up(run) {
         // A client that asks its servers in turn may have one timeout for all of them.
-        let shorter = if hang_up <= replied { before(hang_up) } else { delay / 2 };
-        return (shorter > OUTPUT_LAG).then_some(shorter);
+        let shorter = if hang_up <= replied { before(hang_up) } else { half };
+        return (shorter.delay > OUTPUT_LAG).then_some(shorter);
     }
     let sign = sign_of_timeout(run, slow, replied).map(before);
     let is_accepted = has_relied_on(run, slow, replied).unwrap_or(sign.is_none());
     // An early sign may be a mere "still waiting", with the timeout much later.
-    sign.into_iter().chain([delay / 2]).find(|shorter| !is_accepted && *shorter > GRACE)
+    sign.into_iter().chain([half]).find(|shorter| !is_accepted && shorter.delay > GRACE)
 }
 
 /// Whether the run can end, because the program has hung up on the slow reply and another run follows.

@@ -29,6 +29,8 @@ pub(super) struct Caller {
     pub(super) releases_in_renewer: bool,
     /// Whether the renewer repeats a renewal at once after an error.
     pub(super) retries_renewal: bool,
+    /// After a timeout, the connection stays open for this time, as if only the program's exit closed it.
+    pub(super) hangs_up_after: Micros,
     /// Whether it sends no release, and lets its key expire.
     pub(super) keeps_key: bool,
 }

@@ -152,7 +152,7 @@ impl Worker {
     async fn ask(&self, node: usize, verb: Verb) -> Answer {
         let Worker { token, holder, job, .. } = *self;
         let command = Command { verb, key: self.key.clone(), token, holder, ttl: job.ttl };
-        ask(Rc::clone(&self.world), self.id, node, command, job.timeout).await
+        ask(Rc::clone(&self.world), self.id, node, command, &job).await
     }
 
     /// Sends commands to all servers at once, each only if the one before was agreed to.

@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use tokio::task::spawn_local;
 
+use super::job::Job;
 use super::machine::Side;
 use super::script::call_to_redis;
 use super::truth::{Fact, Holder};
@@ -127,13 +128,13 @@ impl Drop for HangUp {
     }
 }
 
-/// The client's side: sends a command for the copy with this ID, and waits at most `timeout` for its reply.
+/// The client's side: sends a command for the copy with this ID, and waits for its reply until the job's timeout.
 pub(super) async fn ask(
     world: Rc<World>,
     id: usize,
     node: usize,
     command: Command,
-    timeout: Micros,
+    job: &Job,
 ) -> Answer {
     world.await_core(id).await;
     let client = HangUp(Rc::default());
@@ -143,13 +144,18 @@ pub(super) async fn ask(
     let mut served = spawn_local(link.serve(command));
     // A process that was stopped finds the reply in its socket before it looks at the clock.
     let gives_up = async {
-        world.sleep(timeout).await;
+        world.sleep(job.timeout).await;
         world.await_core(id).await;
     };
     let reply = tokio::select! {
         biased;
         reply = &mut served => reply.unwrap(),
-        () = gives_up => return Answer::TimedOut,
+        () = gives_up => {
+            if job.caller.hangs_up_after > 0 {
+                world.sleep(job.caller.hangs_up_after).await;
+            }
+            return Answer::TimedOut;
+        }
     };
     world.await_core(id).await;
     reply.err().unwrap_or(Answer::Agreed)

@@ -30,6 +30,7 @@ mod reduced;
 mod rest;
 mod script;
 mod seeds;
+mod slow_replies;
 mod table;
 mod tests;
 mod truth;

@@ -115,7 +115,7 @@ pub(super) fn needs_majority(mistake: Mistake) -> bool {
 }
 
 /// Draws a job in which the mistake can do its harm.
-fn draw_job(rng: &mut Rng, mistake: Option<Mistake>) -> Job {
+pub(super) fn draw_job(rng: &mut Rng, mistake: Option<Mistake>) -> Job {
     use Mistake::*;
     let is = |kinds: &[Mistake]| mistake.is_some_and(|mistake| kinds.contains(&mistake));
     let is_about_renewer = is(&[
