@@ -125,6 +125,8 @@ fn in_redlock_the_log_of_a_node_moves_to_its_new_primary() {
 fn a_server_that_becomes_a_replica_gets_a_warning() {
     let (server, (_primary, port)) = (Server::start(), on_port(&[]));
     let capture = Capture::of(&server);
+    // A capture that ends before its first line saves a log without a record, which `diagnose` refuses.
+    await_polls(&server);
     run(&server, &format!("REPLICAOF 127.0.0.1 {port}"));
     assert!(eventually(|| !is_monitored(&server)));
     capture.interrupt().assert(3, &[], "became a replica");
