@@ -29,7 +29,7 @@ impl<P: Player> Campaign<'_, P> {
     }
 
     /// Tries delays between one that was `accepted` and its double, which was not. Returns the judgement of the longest
-    /// that is accepted. A run that the machine has spoilt ends the search, since its delay may have shown a failure.
+    /// that is accepted. A run that has missed, or is spoilt, ends the search: its delay might have shown a failure.
     fn bisect(&self, play: &Play, mut accepted: Micros, mut judgement: Judgement) -> Judgement {
         let mut untested = accepted;
         for _ in 0..BISECTIONS {
@@ -38,7 +38,8 @@ impl<P: Player> Campaign<'_, P> {
             }
             untested /= 2;
             let longer = self.judge_with_delay(play, accepted + untested);
-            if longer.is_spoilt() || has_failed(&longer) {
+            let has_missed = longer.void.is_some() && longer.shorter_delay.is_none();
+            if has_missed || longer.is_spoilt() || has_failed(&longer) {
                 return longer;
             }
             if longer.void.is_none() {

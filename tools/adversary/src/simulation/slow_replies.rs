@@ -10,10 +10,10 @@ use super::job::Job;
 use super::machine::Load;
 use super::mistakes::Mistake;
 use super::seeds::draw_job;
-use crate::Hazard;
 use crate::campaign::parallel::IS_SINGLE_THREADED;
-use crate::log::{MS, SECOND};
+use crate::log::{Log, MS, SECOND};
 use crate::results::{Scope, Verdict};
+use crate::{Hazard, Order, Player, Progress};
 
 /// A job that outlasts its lease after a grant that takes nearly its timeout, but not after one that takes half of it.
 fn job_with_slow_grant() -> Job {
@@ -54,4 +54,33 @@ fn a_slow_grant_is_not_clean_because_the_machine_stalls() {
     let count = |verdict| verdicts.iter().filter(|it| **it == verdict).count();
     assert_eq!(count(Verdict::Clean) + count(Verdict::NotApplicable), 0, "{verdicts:?}");
     assert!(2 * count(Verdict::Found) > verdicts.len(), "{verdicts:?}");
+}
+
+/// Leaves out the faults of each run whose reply was to take more than half of the TTL in a search.
+struct MissesLongDelays(Program);
+
+impl Player for MissesLongDelays {
+    type Error = ();
+
+    fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Log, ()> {
+        let mut order = order.clone();
+        if let Some(play) = order.play.as_mut().filter(|it| it.longest_reply > Some(5 * SECOND)) {
+            play.plan.steps.clear();
+        }
+        self.0.play(&order, started)
+    }
+
+    fn show(&self, _: Progress<'_>) {}
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_delay_whose_run_has_missed_does_not_count_as_rejected() {
+    IS_SINGLE_THREADED.set(true);
+    let caller = Caller { hangs_up_after: 5 * SECOND, ..Caller::default() };
+    let job = Job { caller, ..job_with_slow_grant() };
+    let player = MissesLongDelays(Program::of_job(job, 1, Load { jitter: MS, ..Load::default() }));
+    let results = crate::test(&player, &player.0.options).unwrap();
+    let outcome = &results.outcomes[&(Hazard::WorksAfterExpiry, Scope::Program)];
+    assert_eq!(outcome.verdict, Verdict::NotChecked, "{outcome:?}");
 }
