@@ -409,6 +409,19 @@ fn waiters_that_go_on_together_are_shown_in_three_columns() {
     project.test(&replay, CORRECT).says(0, "Passed");
 }
 
+/// The job's parent has the proxy and the scheduler of its run. It is stopped for longer than the copies get for a job.
+#[test]
+#[ignore = "slow"]
+fn a_stall_of_the_machine_does_not_use_up_the_time_of_a_schedule() {
+    let project = Project::new();
+    let stall = "kill -STOP $PPID; sleep 6; kill -CONT $PPID; touch stalled";
+    // The first run with two copies is the serial one, which has no time limit. The next two have holds.
+    let is_due = r#"[ "$n" = 1 ] && echo >>pairs && [[ $(wc -l <pairs) = [23] ]]"#;
+    let job = format!("lock; load; if {is_due}; then {stall}; fi; store; unlock");
+    project.verify(&["--jobs", "1"], &job).has("verify_failed", "clean", r#""reason":"""#);
+    assert!(project.0.path().join("stalled").exists());
+}
+
 #[test]
 #[ignore = "slow"]
 fn two_locks_in_opposite_orders_are_a_deadlock_nightly() {

@@ -163,6 +163,11 @@ impl Copies {
         if warms_up { SLOWDOWN * limit } else { limit }
     }
 
+    /// Whether the copies have had their [time](Self::time_limit) `since` an instant. Stalls of the machine do not count.
+    pub(super) fn is_time_up(&self, since: Micros, run: &RunState) -> bool {
+        run.has_had(self.time_limit(), since)
+    }
+
     /// Whether a copy that has been free to act `since` this time is done; a service is shut down when its time is up.
     /// The client of a web server is done only when the server is idle too. In a run that no user's check judges,
     /// nothing after the copy's first lease matters, so its release is enough, unless a serial run needs its exit code.
@@ -249,7 +254,7 @@ impl Copies {
         if self.all().filter(|copy| !self.await_end(*copy, since, run)).count() == 0 {
             return Some(End::Decided);
         }
-        run.is_past(since + self.time_limit()).then_some(End::CutOff)
+        self.is_time_up(since, run).then_some(End::CutOff)
     }
 
     /// Runs the copies that have not been let in yet one after the other, and then returns how the run ends. A copy
@@ -271,7 +276,7 @@ impl Copies {
             let exit = run.copies[latest].exit.map(|exit| exit.at.max(since));
             let is_timed = !self.schedule.rules.is_empty() || self.schedule.has_own_instances;
             let since = if is_timed { since } else { exit? };
-            return run.is_past(since + self.time_limit()).then_some(End::CutOff);
+            return self.is_time_up(since, run).then_some(End::CutOff);
         }
         let code = run.copies[latest].exit.and_then(|exit| exit.code);
         let struck_by = self.struck_by.take();

@@ -264,8 +264,8 @@ impl Hold {
         if let Some(granted) = self.granted {
             return (run.now() > granted + SETTLING).then_some(HoldEnd::Granted);
         }
-        let is_over = self.own.is_silent(&copies.play.profile, run)
-            || run.now() > began + copies.time_limit();
+        let is_over =
+            self.own.is_silent(&copies.play.profile, run) || copies.is_time_up(began, run);
         is_over.then_some(HoldEnd::TimeUp)
     }
 
@@ -287,7 +287,7 @@ impl Hold {
             return Some(HoldEnd::Ended);
         } else if self.rule.until == Until::WaitersGiveUp {
             return self.end_of_long_hold(copies, admitted, run);
-        } else if run.is_past(admitted + copies.time_limit()) {
+        } else if copies.is_time_up(admitted, run) {
             return Some(HoldEnd::TimeUp);
         } else if self.rule.until == Until::OthersHadLock || !is_held_copy_done {
             return None;

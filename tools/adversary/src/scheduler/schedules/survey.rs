@@ -118,7 +118,7 @@ impl Scheduler for Surveyor {
         run.needs_tick.set(!self.delayed.is_empty());
         let has_ended = match self.survey {
             Survey::Idle(time) => run.is_past(time),
-            Survey::Awaits(_) if run.is_past(self.last_request + self.copies.time_limit()) => {
+            Survey::Awaits(_) if self.copies.is_time_up(self.last_request, run) => {
                 return Some(End::CutOff);
             }
             Survey::Awaits(_) => {
