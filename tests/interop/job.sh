@@ -31,7 +31,8 @@ for step in "${steps[@]}"; do
         ;;
     work-until-joined)
         echo join >&"${program[1]}"
-        work
+        # A prompt answer comes during these steps, so undisturbed jobs are equally long on a busy machine too.
+        for _ in {1..5}; do work; done
         until read -rt 0 <&"${program[0]}"; do work; done
         report join
         ;;
