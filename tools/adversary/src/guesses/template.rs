@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::LazyLock;
 
+use regex::Regex;
 use serde_json::Value;
 
 use super::thresholds::{
@@ -118,8 +120,13 @@ pub(crate) fn runs(mut text: &str, class: impl Fn(char) -> bool) -> impl Iterato
     })
 }
 
-/// Equal for lines with equal templates.
+/// Test runners such as Jest and Mocha end a line with its duration only if the test was slow.
+static DURATION: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r" \([0-9.]+ ?m?s\)$").ok());
+
+/// Equal for lines with equal templates, apart from a duration at the end.
 pub(crate) fn digest(line: &str) -> u64 {
+    let duration = DURATION.as_ref().and_then(|it| it.find(line));
+    let line = duration.map_or(line, |it| &line[..it.start()]);
     BuildHasherDefault::<DefaultHasher>::default().hash_one(template(line))
 }
 
@@ -340,6 +347,16 @@ mod tests {
             ("订单-7号锁", "订单-*号锁"),
         ] {
             assert_eq!(mask(key, '*'), pattern);
+        }
+    }
+
+    #[test]
+    fn a_duration_at_its_end_does_not_make_a_line_new() {
+        for ending in [" (7.333 s)", " (12 ms)", " (75ms)"] {
+            assert_eq!(digest(&format!("PASS job{ending}")), digest("PASS job"), "{ending}");
+        }
+        for ending in [" (1)", " (lost)", " (2 s) late", " failed (2 s)"] {
+            assert_ne!(digest(&format!("PASS job{ending}")), digest("PASS job"), "{ending}");
         }
     }
 
