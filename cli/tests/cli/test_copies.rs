@@ -177,7 +177,7 @@ fn a_pause_that_does_not_stop_the_program_proves_nothing() {
     fs::write(folder.path().join("plan.toml"), plan).unwrap();
     // A daemon runs the job for each client that leaves it a request.
     let daemon = format!(
-        "while [ -e plan.toml ]; do for request in *.request; do [ -e $request ] || continue; job=${{request%.*}}
+        "while [ -e plan.toml ]; do for request in *.request; do [ -e \"$request\" ] || continue; job=${{request%.*}}
          mv $request $job.urls; (REDIS_URLS=$(cat $job.urls) {} deaf no_renewal steps=15 >$job.out 2>&1) & done; sleep 0.02; done",
         homemade()
     );
