@@ -70,7 +70,7 @@ impl Secret {
         // `test` shows lines with `#` for their numbers, keys with `*`, and fields with `_` for spaces.
         #[cfg(servers)]
         {
-            let pattern = leasehold_adversary::template(value);
+            let pattern = leasehold_program_tester::template(value);
             if pattern.matches(char::is_alphabetic).count() > 3 {
                 values.extend([pattern.replace('#', "*"), pattern.replace(' ', "_"), pattern]);
             }
@@ -249,7 +249,7 @@ mod tests {
     #[test]
     fn a_password_is_hidden_in_the_pattern_of_a_line() {
         let url = "redis://:Horse-7-Battery@host";
-        assert_eq!(shown(&[url], &leasehold_adversary::template(url)), "redis://:***@host");
+        assert_eq!(shown(&[url], &leasehold_program_tester::template(url)), "redis://:***@host");
     }
 
     #[test]

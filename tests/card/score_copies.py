@@ -23,7 +23,7 @@ RISKS = ["crash_blocks_lock"]
 
 
 class Overlap(TypedDict):
-    """tools/adversary/src/measure/truth/overlap.rs describes the fields."""
+    """tools/program_tester/src/measure/truth/overlap.rs describes the fields."""
 
     key: str
     kind: str

@@ -1,4 +1,4 @@
-"""Records tests of real libraries and services for tools/adversary. `.ci/store-runs` calls it."""
+"""Records tests of real libraries and services for tools/program_tester. `.ci/store-runs` calls it."""
 
 import argparse
 import gzip

@@ -1,7 +1,7 @@
 //! A scale that folds the long waits of a timeline, to leave room for what happens between them.
 
-use leasehold_adversary::rounded;
 use leasehold_history::words::duration;
+use leasehold_program_tester::rounded;
 
 use super::timeline::{Scale, track};
 

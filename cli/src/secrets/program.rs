@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use leasehold_adversary::{Results, hide_secrets_with};
+use leasehold_program_tester::{Results, hide_secrets_with};
 
 use super::scan::{self, place};
 use super::{HIDDEN, Secret, add, arguments, known, places, replaced};
@@ -91,7 +91,7 @@ fn cut_off<'a>(line: &'a str, secrets: &[Secret]) -> Vec<&'a str> {
 
 #[cfg(test)]
 mod tests {
-    use leasehold_adversary::template;
+    use leasehold_program_tester::template;
     use proptest::prelude::*;
 
     use super::super::{mask, spelled};

@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use leasehold_adversary::Hazard;
 use leasehold_client_sim::ViolationKind;
 use leasehold_failures::LockFailure;
 use leasehold_failures::log::Message;
 use leasehold_history::Cause;
 use leasehold_model::fencing::TOKENS_GROW;
+use leasehold_program_tester::Hazard;
 use leasehold_tests::command::{Ended, command, leasehold};
 use leasehold_world::{Named, Property, Trace, failure_of};
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
 
-use leasehold_adversary::{Fault, Hazard, PlanFile, Role};
+use leasehold_program_tester::{Fault, Hazard, PlanFile, Role};
 use leasehold_tests::command::{Ended, command, leasehold};
 use leasehold_tests::{eventually, program_path, programs, signal};
 use quick_xml::escape::escape;

@@ -1,4 +1,4 @@
-//! `leasehold init -- COMMAND` on real servers. Each experiment has its test in the simulation of `tools/adversary`.
+//! `leasehold init -- COMMAND` on real servers. Each experiment has its test in the simulation of `tools/program_tester`.
 
 use std::fs;
 use std::path::Path;

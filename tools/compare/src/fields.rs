@@ -1,8 +1,8 @@
 //! What a test has shown about each field of a description.
 
-use leasehold_adversary::{Form, Hazard, Lock, Micros, Outcome, Scope, Verdict, rounded};
 use leasehold_model::description::format_duration;
 use leasehold_model::verdict::Status;
+use leasehold_program_tester::{Form, Hazard, Lock, Micros, Outcome, Scope, Verdict, rounded};
 use serde::Serialize;
 
 use crate::experiments::{Basis, Observation, observe};

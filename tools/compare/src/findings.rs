@@ -1,8 +1,8 @@
 //! Whether what `test` has found contradicts the description.
 
-use leasehold_adversary::{self as adversary, Hazard, Plan, Scope, Verdict};
 use leasehold_model::description::{Description, Fault};
 use leasehold_model::verdict::Status;
+use leasehold_program_tester::{self as tester, Hazard, Plan, Scope, Verdict};
 use leasehold_world::Property;
 use serde::Serialize;
 
@@ -53,7 +53,7 @@ pub(crate) fn all(sides: Sides<'_>) -> Vec<Finding> {
         .collect()
 }
 
-fn finding(sides: Sides<'_>, hazard: Hazard, scope: Scope, found: &adversary::Finding) -> Finding {
+fn finding(sides: Sides<'_>, hazard: Hazard, scope: Scope, found: &tester::Finding) -> Finding {
     let (rule, (relation, reason)) = match rule(hazard, found.form, sides.file) {
         Ok(mut rule) => {
             if hazard == Hazard::TwoHolders && found.plan.delays_release() {
@@ -105,8 +105,8 @@ pub(crate) fn is_predicted(sides: Sides<'_>, rule: &Rule) -> bool {
 }
 
 /// A fault of `test` in words, if `check` has nothing like it for this description.
-fn missing_fault(fault: adversary::Fault, description: &Description) -> Option<&'static str> {
-    use adversary::Fault::*;
+fn missing_fault(fault: tester::Fault, description: &Description) -> Option<&'static str> {
+    use tester::Fault::*;
     let lists = |fault| description.faults.contains(&fault);
     match fault {
         Pause => (!lists(Fault::Pause)).then_some("a pause, which `faults` does not list"),

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use leasehold_adversary::{Hazard, Outcome, Profile, Results, Shape, Verdict, shortened};
 use leasehold_history::Severity;
 use leasehold_model::description::{Description, InvalidFile, Library, VERSION, template};
+use leasehold_program_tester::{Hazard, Outcome, Profile, Results, Shape, Verdict, shortened};
 
 use crate::experiments::{Basis, LOOK_UP_TIMEOUT, Observation, observe, seconds, word};
 

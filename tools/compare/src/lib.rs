@@ -23,8 +23,8 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-use leasehold_adversary::Results;
 use leasehold_model::verdict::{Status, Verdict};
+use leasehold_program_tester::Results;
 use serde::Serialize;
 
 pub use experiments::{Basis, Observation};

@@ -1,7 +1,7 @@
 //! What each hazard of `test` means in the model, and which fields of a description keep it away.
 
-use leasehold_adversary::{Form, Hazard};
 use leasehold_model::description::Library;
+use leasehold_program_tester::{Form, Hazard};
 use leasehold_world::Property;
 use leasehold_world::lifecycle::WorkEnds;
 

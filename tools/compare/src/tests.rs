@@ -1,6 +1,8 @@
-use leasehold_adversary::{self as adversary, Hazard, Lock, Outcome, Plan, Scope, Verdict as Seen};
 use leasehold_model::description::{Library, template};
 use leasehold_model::verdict::Violation;
+use leasehold_program_tester::{
+    self as tester, Hazard, Lock, Outcome, Plan, Scope, Verdict as Seen,
+};
 use leasehold_world::Property;
 
 use super::*;
@@ -45,16 +47,16 @@ fn outcome(verdict: Seen, reason: &str) -> Outcome {
 
 fn found(hazard: Hazard, faults: &str, text: &str) -> Outcome {
     let steps = faults.split(", ").map(|step| step.parse().unwrap()).collect();
-    let finding = adversary::Finding {
+    let finding = tester::Finding {
         play: None,
         lock: 0,
         plan: Plan { steps, ..Plan::default() },
         text: text.to_owned(),
-        timeline: adversary::Timeline::default(),
+        timeline: tester::Timeline::default(),
         remedy: String::new(),
         severity: hazard.severity(),
         is_allowed: false,
-        form: adversary::Form::Usual,
+        form: tester::Form::Usual,
     };
     Outcome { finding: Some(Box::new(finding)), ..outcome(Seen::Found, text) }
 }
@@ -193,8 +195,8 @@ fn a_renewal_that_stores_the_key_has_other_properties_than_a_complaint() {
         seen.finding.as_mut().unwrap().form = form;
         Case::new(FIXED).violates(Property::NoZombie).with(stray, seen).relation()
     };
-    assert_eq!(relation(adversary::Form::StoresKey), Relation::Predicted);
-    assert_eq!(relation(adversary::Form::Usual), Relation::Contradicts);
+    assert_eq!(relation(tester::Form::StoresKey), Relation::Predicted);
+    assert_eq!(relation(tester::Form::Usual), Relation::Contradicts);
 }
 
 #[test]
@@ -202,7 +204,7 @@ fn work_that_ends_at_its_old_deadline_contradicts_no_description() {
     let hazard = Hazard::WorksAfterRefusedRenewal;
     let mut seen = found(hazard, "steal renew#1", "");
     assert_eq!(Case::new(FIXED).with(hazard, seen.clone()).relation(), Relation::Contradicts);
-    seen.finding.as_mut().unwrap().form = adversary::Form::WithinLease;
+    seen.finding.as_mut().unwrap().form = tester::Form::WithinLease;
     assert_eq!(Case::new(FIXED).with(hazard, seen).relation(), Relation::NotCovered);
 }
 
@@ -272,11 +274,11 @@ fn every_contradiction_has_a_field_and_check_never_rules_out_what_it_reports() {
         let text = template(library);
         for &hazard in Hazard::ALL {
             let case = Case::new(&text).finds(hazard, "steal acquire#1");
-            let Ok(rule) = rules::rule(hazard, adversary::Form::Usual, &case.file) else {
+            let Ok(rule) = rules::rule(hazard, tester::Form::Usual, &case.file) else {
                 continue;
             };
             assert_eq!(case.names(Standing::Contradicted).len(), 1, "{hazard} in {text}");
-            let other_form = rules::rule(hazard, adversary::Form::StoresKey, &case.file).unwrap();
+            let other_form = rules::rule(hazard, tester::Form::StoresKey, &case.file).unwrap();
             let known: Vec<Property> = rule.properties().chain(other_form.properties()).collect();
             for property in Property::ALL {
                 let is_namesake = property.failures().contains(&hazard.failure());
@@ -292,7 +294,7 @@ fn an_error_is_known_to_check_if_no_field_is_suspected_of_it() {
     let text = "library = 'custom'\nttl = '8s'\nlifecycle.work_ends = 'never'\n";
     let file = DescriptionFile::new(text.parse().unwrap(), text);
     for hazard in Hazard::ALL {
-        let rule = rules::rule(*hazard, adversary::Form::Usual, &file);
+        let rule = rules::rule(*hazard, tester::Form::Usual, &file);
         let has_field =
             rule.is_ok_and(|rule| !rule.confirms.is_empty() || rule.suspects != [rules::LIBRARY]);
         let listing: leasehold_model::description::Description =

@@ -9,7 +9,7 @@ use std::process::ExitStatus;
 use std::rc::Rc;
 use std::time::Duration;
 
-use leasehold_adversary::{Control, CopyHandle, Order};
+use leasehold_program_tester::{Control, CopyHandle, Order};
 use rustix::process::Signal;
 use tokio::sync::mpsc::{Sender, UnboundedSender};
 use tokio::sync::oneshot;

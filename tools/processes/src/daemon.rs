@@ -6,7 +6,7 @@ use std::io::Write;
 use std::rc::Rc;
 use std::time::Duration;
 
-use leasehold_adversary::{CopyHandle, Endpoints};
+use leasehold_program_tester::{CopyHandle, Endpoints};
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 

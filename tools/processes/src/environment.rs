@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::rc::Rc;
 
-use leasehold_adversary::{Endpoints, Harness, MAX_SCHEDULED_COPIES};
+use leasehold_program_tester::{Endpoints, Harness, MAX_SCHEDULED_COPIES};
 use tempfile::TempDir;
 
 use crate::command;

@@ -3,7 +3,7 @@
 use std::io::{Read, Seek, SeekFrom};
 use std::time::Duration;
 
-use leasehold_adversary::{Endpoints, RequestId, Verified};
+use leasehold_program_tester::{Endpoints, RequestId, Verified};
 use leasehold_virtual_time::RealSpeed;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@
 //!
 //! # Terms
 //! - A *job* is a command together with all processes that it starts.
-//! - A *run* is one execution of the user's program under one plan of faults. `leasehold-adversary` orders and judges it.
+//! - A *run* is one execution of the user's program under one plan of faults. `leasehold-program-tester` orders and judges it.
 //! - A *copy* is one of the instances of the command that compete in a run.
 //! - A *daemon* is the program of `--serve` or `--worker`, which outlives a run.
 //! - A *worker*, as in [`worker`], is a process of our own program that plays runs and cleans up after them.

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::process::Command;
 
-use leasehold_adversary::CommandWords;
+use leasehold_program_tester::CommandWords;
 use tempfile::NamedTempFile;
 
 /// Options that no plugin has to know. pytest would report an exception of a thread only at its end.

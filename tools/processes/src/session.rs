@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use leasehold_adversary::{CopyHandle, End, Endpoints, Log, Order, Runtime};
+use leasehold_program_tester::{CopyHandle, End, Endpoints, Log, Order, Runtime};
 use rustix::process::Signal;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_local;

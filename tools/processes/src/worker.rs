@@ -11,7 +11,7 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use leasehold_adversary::{End, Log, Order, Runtime, Servers};
+use leasehold_program_tester::{End, Log, Order, Runtime, Servers};
 use leasehold_virtual_time::{RealSpeed, Refusal, Unavailable};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot, watch};

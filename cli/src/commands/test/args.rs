@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use leasehold_adversary::{
+use leasehold_program_tester::{
     Allowance, Disturbance, Harness, Hazard, Layout, MAX_NODES, MAX_SCHEDULED_COPIES, ProgramKind,
     Required, check_work_regex,
 };

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use leasehold_adversary::{Headline, Results};
 use leasehold_compare::{Comparison, DescriptionFile, Field, Relation, Standing, compare};
 use leasehold_history::words::list;
 use leasehold_model::verdict::{Status, Verdict, ensure_checkable};
+use leasehold_program_tester::{Headline, Results};
 use serde::Serialize;
 
 use super::selection::Test;

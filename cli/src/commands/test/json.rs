@@ -1,10 +1,10 @@
 //! The results as JSON.
 
-use leasehold_adversary::{
-    Coverage, ErrorReply, Explored, Hazard, MomentKind, Origin, Timeline, Trigger, Verdict, rounded,
-};
 use leasehold_history::Severity;
 use leasehold_processes::other_servers::OtherServer;
+use leasehold_program_tester::{
+    Coverage, ErrorReply, Explored, Hazard, MomentKind, Origin, Timeline, Trigger, Verdict, rounded,
+};
 use serde::Serialize;
 
 use super::description::Described;

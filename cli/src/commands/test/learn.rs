@@ -1,9 +1,9 @@
 //! `leasehold init -- COMMAND`: runs a program as `test` does, to learn its description.
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
-use leasehold_adversary::{Profile, Scope, Verdict};
 use leasehold_compare::{Basis, Observation, learn, obstacle};
 use leasehold_model::description::Library;
+use leasehold_program_tester::{Profile, Scope, Verdict};
 use leasehold_world::counted;
 use serde_json::json;
 

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use leasehold_adversary::{KeptRun, Log, Order, Profile, logs};
+use leasehold_program_tester::{KeptRun, Log, Order, Profile, logs};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -27,8 +27,8 @@ mod worker;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 
-use leasehold_adversary::{End, Headline, Options, Profile, Refusal, Results, Servers};
 use leasehold_processes::command;
+use leasehold_program_tester::{End, Headline, Options, Profile, Refusal, Results, Servers};
 use leasehold_world::counted;
 
 use crate::ci::publishing;
@@ -133,7 +133,7 @@ fn play(
     let workers = Workers::new(test, servers, keeper.as_ref(), stop, others, progress)?;
     let options =
         Options { fails_fast: args.fail_fast, plays_all_holds: args.all_holds, ..test.options() };
-    let mut results = leasehold_adversary::test_if(&workers, &options, is_suitable)?;
+    let mut results = leasehold_program_tester::test_if(&workers, &options, is_suitable)?;
     if !args.is_init {
         results = origins::locate(
             &workers,

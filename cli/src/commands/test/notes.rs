@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_adversary::{Coverage, Deployment, Verdict};
 use leasehold_history::words::list;
+use leasehold_program_tester::{Coverage, Deployment, Verdict};
 use leasehold_world::counted;
 
 use super::summary::{Entry, Summary};

@@ -2,8 +2,8 @@
 
 use std::thread;
 
-use leasehold_adversary::{Player, Progress, Results, Verdict};
 use leasehold_processes::origins;
+use leasehold_program_tester::{Player, Progress, Results, Verdict};
 
 use super::player::Workers;
 use super::summary::Summary;

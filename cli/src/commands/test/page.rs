@@ -1,6 +1,6 @@
 //! The results as one page, with an index and a timeline for each finding.
 
-use leasehold_adversary::{MomentKind, SECOND, Timeline, Verdict};
+use leasehold_program_tester::{MomentKind, SECOND, Timeline, Verdict};
 
 use super::summary::{Entry, Summary, verdict_of};
 use crate::layout::shell_command;

@@ -1,7 +1,7 @@
 //! A pass in a few lines: what was established, what weakens that, and what to try next.
 
-use leasehold_adversary::{Coverage, Disturbance, Hazard, Verdict};
 use leasehold_history::words::list;
+use leasehold_program_tester::{Coverage, Disturbance, Hazard, Verdict};
 use leasehold_world::counted;
 
 use super::other_servers;

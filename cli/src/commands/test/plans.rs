@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use leasehold_adversary::{Hazard, PlanFile, Results, Scope};
+use leasehold_program_tester::{Hazard, PlanFile, Results, Scope};
 
 use super::args::Settings;
 use super::selection::Test;

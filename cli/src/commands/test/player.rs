@@ -6,12 +6,12 @@ use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use leasehold_adversary::{End, KeptRun, Log, Order, Player, Progress, RequestId, Servers};
 use leasehold_processes::hooks::Commands;
 use leasehold_processes::live_output::LiveOutput;
 use leasehold_processes::origins::Answer;
 use leasehold_processes::other_servers::Watch;
 use leasehold_processes::worker::{Message, Worker};
+use leasehold_program_tester::{End, KeptRun, Log, Order, Player, Progress, RequestId, Servers};
 use leasehold_rig::RigError;
 
 use super::logs::Keeper;

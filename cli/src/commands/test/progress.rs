@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressState};
-use leasehold_adversary::{CommandWords, Progress, SECOND};
+use leasehold_program_tester::{CommandWords, Progress, SECOND};
 
 use super::selection::Test;
 use super::virtual_time;

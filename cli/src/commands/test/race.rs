@@ -1,6 +1,6 @@
 //! The story of a schedule, with the copies side by side.
 
-use leasehold_adversary::{MomentKind, Timeline};
+use leasehold_program_tester::{MomentKind, Timeline};
 use textwrap::core::display_width;
 
 use super::text::shown;

@@ -1,11 +1,11 @@
 //! Says why nothing was checked, and what to do.
 
-use leasehold_adversary::{
+use leasehold_history::words::list;
+use leasehold_processes::hooks::ending;
+use leasehold_program_tester::{
     CommandWords, Deployment, End, ErrorReply, Hazard, MAX_EVENTS, Refusal, Results, SECOND,
     Verdict, shortened,
 };
-use leasehold_history::words::list;
-use leasehold_processes::hooks::ending;
 
 use super::summary::Summary;
 

@@ -5,9 +5,9 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use leasehold_adversary::{Backend, Growing, Micros, Options, Pose, Servers, Task};
 use leasehold_processes::hooks::Commands;
 use leasehold_processes::via::{self, Via};
+use leasehold_program_tester::{Backend, Growing, Micros, Options, Pose, Servers, Task};
 use leasehold_world::counted;
 
 use super::args::{Settings, TestArgs};

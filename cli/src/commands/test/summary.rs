@@ -3,13 +3,13 @@
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
-use leasehold_adversary::{
-    Assessment, Conclusion, Form, Hazard, Headline, Lock, Moment, Outcome, Policy, Results, Scope,
-    Trigger, Verdict, rounded,
-};
 use leasehold_history::words::{duration, list};
 use leasehold_processes::origins::DECISIVE;
 use leasehold_processes::other_servers::OtherServer;
+use leasehold_program_tester::{
+    Assessment, Conclusion, Form, Hazard, Headline, Lock, Moment, Outcome, Policy, Results, Scope,
+    Trigger, Verdict, rounded,
+};
 use leasehold_world::counted;
 
 use super::args::TestArgs;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use leasehold_adversary::{Answer, Cell, CellResult, Results, Share};
+use leasehold_program_tester::{Answer, Cell, CellResult, Results, Share};
 use leasehold_world::counted;
 use serde::Serialize;
 

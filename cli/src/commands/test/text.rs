@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_adversary::{MomentKind, Outcome, Results, Timeline, Verdict};
 use leasehold_history::words::list;
+use leasehold_program_tester::{MomentKind, Outcome, Results, Timeline, Verdict};
 use serde::Serialize;
 
 use super::summary::{Entry, Summary, share_fix, verdict_of};

@@ -1,7 +1,7 @@
 //! What must hold for the files of each release.
 
 #[cfg(feature = "servers")]
-use leasehold_adversary::{Fault, Plan, Role};
+use leasehold_program_tester::{Fault, Plan, Role};
 use serde_json::{Value, json};
 
 use super::{Files, assert_read};
@@ -183,7 +183,7 @@ pub(super) fn steps_are(plan: &Plan, expected: &[(Fault, Role, &str)]) {
 /// unless they have something new.
 #[cfg(all(feature = "servers", target_os = "linux"))]
 pub(super) fn plans_are_written_the_same(files: &Files) {
-    use leasehold_adversary::PlanFile;
+    use leasehold_program_tester::PlanFile;
 
     let without_comments =
         |text: &str| text.lines().filter(|line| !line.starts_with('#')).collect::<String>();

@@ -240,7 +240,7 @@ fn tickets_are_adopted_once() {
 
 #[cfg(feature = "servers")]
 mod plans_of_test {
-    use leasehold_adversary::{Fault, PlanFile, Role};
+    use leasehold_program_tester::{Fault, PlanFile, Role};
     use serde_json::{Value, json};
 
     use super::files;

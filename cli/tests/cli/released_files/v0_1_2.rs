@@ -56,7 +56,7 @@ fn shards_of_descriptions_are_merged() {
 
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod of_test {
-    use leasehold_adversary::{Fault, Hazard, PlanFile, Role};
+    use leasehold_program_tester::{Fault, Hazard, PlanFile, Role};
 
     use super::*;
 

@@ -77,7 +77,7 @@ fn shards_with_clocks_are_merged() {
 mod of_test {
     use std::time::Duration;
 
-    use leasehold_adversary::{Hazard, PlanFile};
+    use leasehold_program_tester::{Hazard, PlanFile};
     use leasehold_tests::Server;
 
     use super::checks::assert_same_finding;

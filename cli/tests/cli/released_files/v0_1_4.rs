@@ -34,7 +34,7 @@ fn a_trace_confirms_only_the_right_fix() {
 
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod of_test {
-    use leasehold_adversary::{Hazard, PlanFile};
+    use leasehold_program_tester::{Hazard, PlanFile};
     use leasehold_tests::Server;
 
     use super::checks::{assert_same_finding, columns};

@@ -89,7 +89,7 @@ fn shards_with_a_calm_phase_are_merged() {
 
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod on_servers {
-    use leasehold_adversary::{Fault, Hazard, PlanFile, Role};
+    use leasehold_program_tester::{Fault, Hazard, PlanFile, Role};
 
     use super::checks::assert_same_finding;
     use super::*;

@@ -88,7 +88,7 @@ fn logs_keep_their_assumption_and_their_difference() {
 mod on_servers {
     use std::time::Duration;
 
-    use leasehold_adversary::{Fault, PlanFile, Role};
+    use leasehold_program_tester::{Fault, PlanFile, Role};
 
     use super::checks::assert_same_finding;
     use super::*;

@@ -1,6 +1,6 @@
 //! Each mistake of the home-made lock shows on real servers when its plan is replayed, and the
 //! correct lock survives the same plan. That a campaign finds these plans is tested on the simulated jobs of
-//! `tools/adversary`.
+//! `tools/program_tester`.
 
 use super::Tested;
 

@@ -1,4 +1,4 @@
-//! Stores the runs of these tests for `.ci/store-runs`. The crate `adversary` judges them without servers.
+//! Stores the runs of these tests for `.ci/store-runs`. The crate `program_tester` judges them without servers.
 
 use std::fs::{self, File};
 use std::io::BufWriter;
@@ -9,7 +9,7 @@ use flate2::write::GzEncoder;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// The arguments of the home-made locks whose mistakes the adversary's simulation also makes. Their runs are not stored.
+/// The arguments of the home-made locks whose mistakes the simulation of `program_tester` also makes. Their runs are not stored.
 const SIMULATED: &[&str] = &[
     "checks_batches tries_once no_renewal steps=15",
     "plain_del blind_expire silent",

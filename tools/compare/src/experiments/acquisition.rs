@@ -1,6 +1,6 @@
 //! How the program acquires its lock: its tries, their clean-ups, and its waits.
 
-use leasehold_adversary::{Answer, Experiment, Hazard, Lock, Micros, Observed, Role, Share};
+use leasehold_program_tester::{Answer, Experiment, Hazard, Lock, Micros, Observed, Role, Share};
 
 use super::{
     Basis, Evidence, LOOK_UP_TIMEOUT, NOISE, Observation, RELEASES, disturbed, first,

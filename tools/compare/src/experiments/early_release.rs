@@ -1,7 +1,7 @@
 //! Whether a failed renewal releases the lock before the work has heard of the failure. A fast reply hides that, so the
 //! release is delayed, to see whether the work goes on.
 
-use leasehold_adversary::{Answer, Experiment, Hazard, Role, Share};
+use leasehold_program_tester::{Answer, Experiment, Hazard, Role, Share};
 
 use super::{Evidence, NOISE, Observation, RELEASES, release, rounds, stop};
 use crate::rules::RENEWAL_RELEASES as FIELD;

@@ -11,7 +11,7 @@ mod renewal;
 mod stop;
 mod work;
 
-use leasehold_adversary::{
+use leasehold_program_tester::{
     Answer, Experiment, Form, Hazard, Lock, Micros, Observed, Outcome, Profile, Results, Role,
     Sent, Shape, Share, Verdict,
 };

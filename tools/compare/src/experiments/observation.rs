@@ -1,7 +1,7 @@
 //! The value of one field, and how it is known.
 
-use leasehold_adversary::{Hazard, Micros, rounded};
 use leasehold_model::description::{format_duration, parse_duration};
+use leasehold_program_tester::{Hazard, Micros, rounded};
 use serde::Serialize;
 
 use super::NOISE;

@@ -1,6 +1,6 @@
 //! How the program renews its lock, and what it does when that fails.
 
-use leasehold_adversary::{Answer, Experiment, Hazard, Micros, Observed, Role};
+use leasehold_program_tester::{Answer, Experiment, Hazard, Micros, Observed, Role};
 
 use super::{
     Basis, Evidence, LOOK_UP_TIMEOUT, NOISE, Observation, disturbed, early_release, first,

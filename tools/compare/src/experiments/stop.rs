@@ -1,6 +1,6 @@
 //! How the program stops its renewer and releases its lock, and what that shows about its token and its connections.
 
-use leasehold_adversary::{
+use leasehold_program_tester::{
     Answer, Experiment, Fault, Hazard, Micros, Observed, Role, SECOND, Sent,
 };
 

@@ -1,6 +1,6 @@
 //! What the undisturbed runs measure, and when the work ends if its lease is lost.
 
-use leasehold_adversary::{Answer, Cell, CellResult, Hazard, Role, Share, Verdict};
+use leasehold_program_tester::{Answer, Cell, CellResult, Hazard, Role, Share, Verdict};
 
 use super::renewal::{delay_one_renewal, refuse_renewals};
 use super::{Basis, Evidence, NOISE, Observation, disturbed, first, seconds};

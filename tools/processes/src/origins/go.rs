@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use leasehold_adversary::Origin;
+use leasehold_program_tester::Origin;
 use object::Object;
 use rustix::process::Signal;
 

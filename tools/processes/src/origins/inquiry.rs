@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use std::{fs, io};
 
-use leasehold_adversary::{Origin, Question, RequestId};
+use leasehold_program_tester::{Origin, Question, RequestId};
 use rustix::process::{Signal, kill_process};
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::spawn_local;

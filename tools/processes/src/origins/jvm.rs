@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use leasehold_adversary::{Origin, Question};
+use leasehold_program_tester::{Origin, Question};
 use rustix::process::Signal;
 
 use super::inquiry::Inquiry;

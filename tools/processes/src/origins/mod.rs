@@ -14,7 +14,7 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
 
-use leasehold_adversary::{Finding, Origin, RequestId};
+use leasehold_program_tester::{Finding, Origin, RequestId};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use inquiry::Inquiry;

@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use leasehold_adversary::Ports;
+use leasehold_program_tester::Ports;
 use leasehold_rig::procfs::Status;
 use rustix::process::Pid;
 use tokio::time::sleep;

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use leasehold_adversary::Origin;
+use leasehold_program_tester::Origin;
 
 use super::inquiry::{Inquiry, PATIENCE, inherited};
 use super::parse;

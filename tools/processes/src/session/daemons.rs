@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use leasehold_adversary::{CopyHandle, Order, Runtime};
+use leasehold_program_tester::{CopyHandle, Order, Runtime};
 use rustix::process::Signal;
 use tokio::sync::mpsc::UnboundedReceiver;
 

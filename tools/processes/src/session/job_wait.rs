@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use leasehold_adversary::{Endpoints, Order, Runtime};
+use leasehold_program_tester::{Endpoints, Order, Runtime};
 use rustix::process::Signal;
 use tokio::time::timeout;
 

@@ -6,7 +6,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use leasehold_adversary::{Order, Pose, Servers};
+use leasehold_program_tester::{Order, Pose, Servers};
 use rustix::process::Pid;
 
 use super::{Message, NAME};

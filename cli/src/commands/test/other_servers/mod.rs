@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use leasehold_adversary::Servers;
 use leasehold_history::words::list;
 use leasehold_processes::address::Address;
 use leasehold_processes::other_servers::{OtherServer, Wanted, Watch};
+use leasehold_program_tester::Servers;
 
 use super::selection::Test;
 use crate::exit::{Failure, print_notice, print_warning};

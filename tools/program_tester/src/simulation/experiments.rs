@@ -1,8 +1,8 @@
 //! The experiments of `leasehold init`: each trait of a simulated job must show in its field.
 
-use leasehold_adversary as linked;
 use leasehold_compare::{Basis, Learned, learn};
 use leasehold_model::description::{Description, Library};
+use leasehold_program_tester as linked;
 
 use super::Program;
 use super::caller::Caller;
