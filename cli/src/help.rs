@@ -165,7 +165,7 @@ fn with_topic(command: clap::Command) -> clap::Command {
     let mut notes: Vec<String> = topic.notes.iter().map(|note| (*note).to_owned()).collect();
     #[cfg(servers)]
     if command.get_arguments().any(|option| option.get_long() == Some("fault")) {
-        notes.push(leasehold_rig::proxy::SYNTAX.to_owned());
+        notes.push(leasehold_test_servers::proxy::SYNTAX.to_owned());
     }
     if !topic.exit_codes.is_empty() {
         notes.push(exit_codes(topic.exit_codes));

@@ -6,16 +6,17 @@ use leasehold_tests::{Server, done};
 use redis::{Cmd, Value};
 
 #[derive(Debug)]
-pub(crate) struct Connection(leasehold_rig::Connection);
+pub(crate) struct Connection(leasehold_test_servers::Connection);
 
 impl Connection {
     pub(crate) fn open(server: &Server) -> Connection {
-        Connection(done(leasehold_rig::Connection::open(server)))
+        Connection(done(leasehold_test_servers::Connection::open(server)))
     }
 
     /// Connects and performs the library's handshake, which loads the extend script `script`.
     pub(crate) fn open_with_handshake(server: &Server, script: Extend) -> (Connection, ServerInfo) {
-        let (connection, server_info) = done(leasehold_rig::Connection::greet(server, script));
+        let (connection, server_info) =
+            done(leasehold_test_servers::Connection::greet(server, script));
         (Connection(connection), server_info)
     }
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use leasehold::{Client, Guard};
-use leasehold_rig::Server;
+use leasehold_test_servers::Server;
 use leasehold_tests::{done, eventually, ms, now};
 use tokio::task::JoinSet;
 use tokio::time::sleep;

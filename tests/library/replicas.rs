@@ -1,7 +1,7 @@
 //! Locks on a primary with a replica.
 
 use leasehold::{AcquireError, Client, Vote};
-use leasehold_rig::{Replica, Server as RigServer};
+use leasehold_test_servers::{Replica, Server as RigServer};
 use leasehold_tests::{LONG_TTL, Server, TIMEOUT, eventually, ms};
 use tokio::time::{sleep, timeout};
 

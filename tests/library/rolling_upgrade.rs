@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 
 use leasehold::blocking::Client;
 use leasehold::{Builder, KeyState, Lock, Ticket};
-use leasehold_rig::Connection;
+use leasehold_test_servers::Connection;
 use leasehold_tests::{
     LONG_TTL, Server, TIMEOUT, done, eventually, programs, servers, stored, urls,
 };

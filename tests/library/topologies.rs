@@ -11,7 +11,7 @@ use std::{fs, iter, thread};
 
 use leasehold::{Client, Guard};
 use leasehold_model::sweeps::topologies::{DURABLE, Fault, TOPOLOGIES, Topology};
-use leasehold_rig::{Clock, Program, Replica, Server};
+use leasehold_test_servers::{Clock, Program, Replica, Server};
 use leasehold_tests::{TIMEOUT, done, eventually, ms};
 
 const KEY: &str = "lock";

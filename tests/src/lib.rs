@@ -17,7 +17,7 @@ pub mod relay;
 pub mod tls;
 mod waiting;
 
-pub use leasehold_rig::{Clock, Program, RigError, TIMEOUT, eventually, now};
+pub use leasehold_test_servers::{Clock, Program, RigError, TIMEOUT, eventually, now};
 pub use waiting::{await_work, lengthening};
 
 /// A TTL that is longer than any test, for leases that must not expire.
@@ -58,7 +58,7 @@ pub fn build_directory() -> PathBuf {
 
 /// A Redis server. Errors panic, which fails the test.
 #[derive(Debug)]
-pub struct Server(leasehold_rig::Server);
+pub struct Server(leasehold_test_servers::Server);
 
 impl Server {
     /// Starts a server and waits until it answers.
@@ -68,12 +68,13 @@ impl Server {
 
     /// Like [`start`](Self::start), with command-line settings such as `["--maxmemory", "1mb"]`.
     pub fn start_with(settings: &[&str]) -> Server {
-        Server(done(leasehold_rig::Server::start(Program::Redis, settings)))
+        Server(done(leasehold_test_servers::Server::start(Program::Redis, settings)))
     }
 
-    /// See [`leasehold_rig::Server::start_on_free_port`].
+    /// See [`leasehold_test_servers::Server::start_on_free_port`].
     pub fn start_on_free_port(option: &str, settings: &[&str]) -> (Server, u16) {
-        let (server, port) = done(leasehold_rig::Server::start_on_free_port(option, settings));
+        let (server, port) =
+            done(leasehold_test_servers::Server::start_on_free_port(option, settings));
         (Server(server), port)
     }
 
@@ -84,13 +85,16 @@ impl Server {
 
     /// Like [`start_with`](Self::start_with), for another server program.
     pub fn start_program_with(program: Program, settings: &[&str]) -> Server {
-        Server(done(leasehold_rig::Server::start(with_downloads(program), settings)))
+        Server(done(leasehold_test_servers::Server::start(with_downloads(program), settings)))
     }
 
     /// Like [`start_with`](Self::start_with), with a frozen wall clock that the test controls
     /// through [`clock`](Self::clock). The clock keeps its time when the server restarts.
     pub fn start_with_clock(program: Program, settings: &[&str]) -> Server {
-        Server(done(leasehold_rig::Server::start_with_clock(with_downloads(program), settings)))
+        Server(done(leasehold_test_servers::Server::start_with_clock(
+            with_downloads(program),
+            settings,
+        )))
     }
 
     /// The controlled wall clock of a server that was [started with one](Self::start_with_clock).
@@ -130,15 +134,15 @@ impl Server {
 }
 
 impl Deref for Server {
-    type Target = leasehold_rig::Server;
+    type Target = leasehold_test_servers::Server;
 
-    fn deref(&self) -> &leasehold_rig::Server {
+    fn deref(&self) -> &leasehold_test_servers::Server {
         &self.0
     }
 }
 
 impl DerefMut for Server {
-    fn deref_mut(&mut self) -> &mut leasehold_rig::Server {
+    fn deref_mut(&mut self) -> &mut leasehold_test_servers::Server {
         &mut self.0
     }
 }

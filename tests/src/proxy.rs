@@ -1,4 +1,4 @@
-//! The fault-injecting proxy of `leasehold_rig`. Errors panic, which fails the test.
+//! The fault-injecting proxy of `leasehold_test_servers`. Errors panic, which fails the test.
 
 use std::ops::Deref;
 
@@ -6,12 +6,12 @@ use crate::{Server, done};
 
 /// A proxy in front of a server. It forwards everything until the test injects a fault.
 #[derive(Debug)]
-pub struct Proxy(leasehold_rig::Proxy);
+pub struct Proxy(leasehold_test_servers::Proxy);
 
 impl Proxy {
     /// Starts a proxy without faults in front of `server`.
     pub fn start(server: &Server) -> Proxy {
-        Proxy(done(leasehold_rig::Proxy::start(&**server, Vec::new())))
+        Proxy(done(leasehold_test_servers::Proxy::start(&**server, Vec::new())))
     }
 
     pub fn url(&self) -> String {
@@ -20,9 +20,9 @@ impl Proxy {
 }
 
 impl Deref for Proxy {
-    type Target = leasehold_rig::Proxy;
+    type Target = leasehold_test_servers::Proxy;
 
-    fn deref(&self) -> &leasehold_rig::Proxy {
+    fn deref(&self) -> &leasehold_test_servers::Proxy {
         &self.0
     }
 }

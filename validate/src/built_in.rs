@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use leasehold_rig::RigError;
+use leasehold_test_servers::RigError;
 use leasehold_world::Trace;
 
 /// The name and text of each of these files in a directory.

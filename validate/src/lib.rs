@@ -1,4 +1,4 @@
-//! Holds the model and the library against real Redis. [`leasehold_rig`] controls the servers.
+//! Holds the model and the library against real Redis. [`leasehold_test_servers`] controls the servers.
 //!
 //! - [`replay`]: replays traces of the model checker and the simulator on real servers.
 //! - [`live`]: tests the library against running servers, without controlling them.

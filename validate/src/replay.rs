@@ -14,7 +14,7 @@ use std::fmt;
 
 use leasehold::conformance::{Capabilities, LeaseCommands, kill, load_extend_script};
 use leasehold_protocol::{Command, Extend, Mutant};
-use leasehold_rig::{Clock, Connection, Program, Replica, RigError, Server};
+use leasehold_test_servers::{Clock, Connection, Program, Replica, RigError, Server};
 use leasehold_world::message::Link;
 use leasehold_world::narrate::{said, verb};
 use leasehold_world::{

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use leasehold_rig::Program;
+use leasehold_test_servers::Program;
 use leasehold_validate::soak::{KEYS, NODES, Soak, SoakResult, TASKS, TTL, WORKERS};
 use leasehold_world::{LockFailure, counted};
 

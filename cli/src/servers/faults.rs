@@ -2,7 +2,7 @@
 
 use std::io;
 
-use leasehold_rig::proxy::Rule;
+use leasehold_test_servers::proxy::Rule;
 use tracing_subscriber::fmt::time::uptime;
 
 use crate::exit::{Failure, guarded};
@@ -20,8 +20,9 @@ pub(crate) fn parse_rules(faults: &[String]) -> Result<Vec<Rule>, Failure> {
 pub(crate) fn log_faults() {
     let logger = tracing_subscriber::fmt().with_writer(|| GuardedStderr).with_timer(uptime());
     let logger = logger.with_ansi(log_has_colours()).with_level(false);
-    let logger =
-        logger.with_target(false).with_env_filter("off,leasehold_rig=info,leasehold_fake=info");
+    let logger = logger
+        .with_target(false)
+        .with_env_filter("off,leasehold_test_servers=info,leasehold_fake=info");
     // This fails only if a logger is already set.
     let _ = logger.try_init();
 }

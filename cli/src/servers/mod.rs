@@ -10,7 +10,7 @@ pub(crate) mod worker;
 use std::path::Path;
 
 use leasehold::{BadUrl, Endpoint};
-use leasehold_rig::RigError;
+use leasehold_test_servers::RigError;
 
 use crate::exit::Failure;
 

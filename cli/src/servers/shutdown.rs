@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold_rig::RigError;
+use leasehold_test_servers::RigError;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::sleep;
 

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output, Stdio};
 
-use leasehold_rig::Replica;
+use leasehold_test_servers::Replica;
 use leasehold_tests::proxy::Proxy;
 use leasehold_tests::{Program, Server, binary, eventually, is_installed, servers, urls};
 use serde_json::{Value, json};

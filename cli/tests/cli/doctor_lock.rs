@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use leasehold_rig::Replica;
+use leasehold_test_servers::Replica;
 use leasehold_tests::command::leasehold;
 use leasehold_tests::relay::Relay;
 use leasehold_tests::tls::{TlsServer, sign_certificate};

@@ -65,7 +65,7 @@ fn client_runs_and_rules_take_the_words() {
     }
     for (word, earlier) in listed("rule") {
         for word in earlier.into_iter().chain([word]) {
-            format!("{word} 5ms").parse::<leasehold_rig::proxy::Rule>().unwrap();
+            format!("{word} 5ms").parse::<leasehold_test_servers::proxy::Rule>().unwrap();
         }
     }
 }

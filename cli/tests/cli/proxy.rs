@@ -245,7 +245,7 @@ fn help_and_documentation_contain_the_syntax_of_faults() {
     let page =
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/internals/proxy.md"));
     let page = page.unwrap();
-    for line in leasehold_rig::proxy::SYNTAX.lines() {
+    for line in leasehold_test_servers::proxy::SYNTAX.lines() {
         assert!(help.contains(line), "{line} is not in --help");
         assert!(page.contains(line), "{line} is not in docs/internals/proxy.md");
     }
@@ -254,6 +254,6 @@ fn help_and_documentation_contain_the_syntax_of_faults() {
     assert!(examples.len() >= 8, "{}", examples.len());
     for example in examples {
         let text = example.split('\'').next().unwrap();
-        text.parse::<leasehold_rig::proxy::Rule>().unwrap();
+        text.parse::<leasehold_test_servers::proxy::Rule>().unwrap();
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Mutex, mpsc};
 
-use leasehold_rig::Connection;
+use leasehold_test_servers::Connection;
 use leasehold_tests::command::{Ended, command};
 use leasehold_tests::relay::Relay;
 use leasehold_tests::tls::TlsServer;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use leasehold::{Builder, Client, KeyState, Lock, Retry, Ticket};
-use leasehold_rig::Replica;
+use leasehold_test_servers::Replica;
 use leasehold_tests::permissions::{KEYS, Monitor, create_user, permit, sets_of_rules};
 use leasehold_tests::{LONG_TTL, Program, Server, done, is_installed, ms};
 

@@ -14,8 +14,10 @@ use leasehold::{
 use leasehold_protocol::lease::hand_over::Prospect;
 use leasehold_protocol::process::{Change, DataLoss, Process, Recheck};
 use leasehold_protocol::{Answer, Attempts, Config, Denial, Input, Micros, Retry, Round};
-use leasehold_rig::proxy::{Counts, FaultCount, Recording, Route, Rule, RuleError, Upstream};
-use leasehold_rig::{Proxy, RigError};
+use leasehold_test_servers::proxy::{
+    Counts, FaultCount, Recording, Route, Rule, RuleError, Upstream,
+};
+use leasehold_test_servers::{Proxy, RigError};
 
 use super::{gives, is};
 
@@ -75,7 +77,7 @@ fn methods_of_the_protocol() {
     is::<fn(&Round<Micros>) -> bool>(Round::may_become_split);
 }
 
-// `docs/proxy.md` offers `leasehold_rig::Proxy` for tests in Rust.
+// `docs/proxy.md` offers `leasehold_test_servers::Proxy` for tests in Rust.
 
 fn starting_a_proxy(address: SocketAddr, to: Upstream, route: Route, rules: Vec<Rule>) {
     implements!(Rule: FromStr<Err = RuleError>);

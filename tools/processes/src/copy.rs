@@ -130,7 +130,7 @@ impl CopyProcess {
         let reader: Rc<dyn Fn()> = Rc::new(move || shared.read());
         handle.before_each_request(&reader);
         let mut starting = Some(starting);
-        let mut idle = interval_at(Instant::from_std(leasehold_rig::now() + IDLE), IDLE);
+        let mut idle = interval_at(Instant::from_std(leasehold_test_servers::now() + IDLE), IDLE);
         idle.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut cpu_ticks = 0;
         let mut has_crashed_server = false;

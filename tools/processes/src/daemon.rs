@@ -112,11 +112,11 @@ impl Daemon {
         commands: &Commands,
         is_ready: impl AsyncFn(&Job) -> Result<bool, String>,
     ) -> Result<Duration, Error> {
-        let began = leasehold_rig::now();
+        let began = leasehold_test_servers::now();
         // Time without a sign that it is still starting.
         let mut idle = Duration::ZERO;
         loop {
-            let before = leasehold_rig::now();
+            let before = leasehold_test_servers::now();
             if is_ready(&self.job).await.map_err(|text| self.failure(&text))? {
                 return Ok(began.elapsed());
             }

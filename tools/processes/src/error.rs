@@ -2,7 +2,7 @@
 
 use std::io;
 
-use leasehold_rig::RigError;
+use leasehold_test_servers::RigError;
 
 /// Why a command or a run could not be played. Each text is complete, with its remedy.
 #[derive(Debug, thiserror::Error)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use leasehold_rig::procfs::Stat;
+use leasehold_test_servers::procfs::Stat;
 
 use crate::job::Job;
 
@@ -50,7 +50,7 @@ impl Load {
         let time = threads.iter().map(|(id, thread)| thread.time.saturating_sub(before(id))).sum();
         self.threads = threads;
         // The clock is read last, because reading /proc takes time and the sample must reach up to the present.
-        let now = leasehold_rig::now();
+        let now = leasehold_test_servers::now();
         let passed = self.last.replace(now).map_or(INTERVAL, |last| now - last);
         if is_busy { passed } else { passed.min(time) }
     }

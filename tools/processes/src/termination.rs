@@ -46,7 +46,7 @@ impl Termination {
                 clients.push(id);
             }
         }
-        let began = leasehold_rig::now();
+        let began = leasehold_test_servers::now();
         let mut stopped = clients.clone();
         stopped.retain(|id| lineage(&processes, *id).count() > 1);
         send(&stopped, Signal::STOP);

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use leasehold::Retry;
 use leasehold::{Client, ExtendError, Guard, Loss, Vote, Votes};
-use leasehold_rig::monotonic_us;
-use leasehold_rig::rng::duration;
-use leasehold_rig::{RigError, TIMEOUT, block_on};
+use leasehold_test_servers::monotonic_us;
+use leasehold_test_servers::rng::duration;
+use leasehold_test_servers::{RigError, TIMEOUT, block_on};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use tokio::time::{sleep, timeout};

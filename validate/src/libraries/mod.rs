@@ -3,7 +3,7 @@
 //!
 //! Each library has a program that runs a [`Workload`] on three servers and reports events. The
 //! programs of the other libraries are in `tests/interop`; the one of this library is [`run_leasehold`].
-//! A [`Proxy`](leasehold_rig::Proxy) between each program and each server injects faults. `MONITOR` shows
+//! A [`Proxy`](leasehold_test_servers::Proxy) between each program and each server injects faults. `MONITOR` shows
 //! which commands a server has run.
 
 mod counting;
@@ -16,8 +16,8 @@ pub use leasehold::run_leasehold;
 pub use library::{Library, Paths, lock_directory};
 pub use trial::{Counts, Trial};
 
-use leasehold_rig::RigError;
-use leasehold_rig::proxy::Rule;
+use leasehold_test_servers::RigError;
+use leasehold_test_servers::proxy::Rule;
 use serde::Serialize;
 
 /// What the programs do with their locks.

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use leasehold_rig::{RigError, Server, TIMEOUT};
+use leasehold_test_servers::{RigError, Server, TIMEOUT};
 
 /// Records the commands of one server until the recording is stopped or the server ends.
 #[derive(Debug)]

@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use std::thread::sleep;
 use std::time::Duration;
 
-use leasehold_rig::monotonic_us;
-use leasehold_rig::processes::killed_with_parent;
-use leasehold_rig::proxy::Proxy;
-use leasehold_rig::{Program, RigError, Server, now};
+use leasehold_test_servers::monotonic_us;
+use leasehold_test_servers::processes::killed_with_parent;
+use leasehold_test_servers::proxy::Proxy;
+use leasehold_test_servers::{Program, RigError, Server, now};
 use serde::Serialize;
 
 use super::counting::count;

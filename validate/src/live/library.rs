@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use leasehold::{Client, ConnectError, Guard};
 use leasehold_protocol::{Answer, Command};
-use leasehold_rig::now;
+use leasehold_test_servers::now;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 

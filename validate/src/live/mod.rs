@@ -61,7 +61,7 @@ type Planned = (Group, String, Result<Sequence, &'static str>);
 pub fn validate(options: &Options, stop: &AtomicBool) -> Result<Validation, LiveError> {
     let plan = plan(&options.traces)?;
     let prefix = format!("{}{:016x}:", options.prefix, RandomState::new().hash_one(0));
-    let runtime = leasehold_rig::runtime()?;
+    let runtime = leasehold_test_servers::runtime()?;
     let mut sessions = Vec::new();
     let nodes = Locator::all(&options.builder, options.timeout)?;
     for node in &nodes {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use leasehold::ConnectError;
-use leasehold_rig::RigError;
+use leasehold_test_servers::RigError;
 use leasehold_world::ReplayError;
 use serde::Serialize;
 

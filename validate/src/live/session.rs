@@ -8,8 +8,8 @@ use leasehold::conformance::{
 };
 use leasehold_protocol::permissions::{Availability, Feature, Needs, RedisCommand};
 use leasehold_protocol::{Answer, Command, Extend};
-use leasehold_rig::now;
-use leasehold_rig::version;
+use leasehold_test_servers::now;
+use leasehold_test_servers::version;
 use leasehold_world::narrate::{said, verb};
 use redis::{Value, cmd};
 

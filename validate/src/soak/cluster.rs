@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use std::thread::{self, JoinHandle, sleep};
 use std::time::Duration;
 
-use leasehold_rig::monotonic_us;
-use leasehold_rig::processes::killed_with_parent;
-use leasehold_rig::{Proxy, RigError, Server, TIMEOUT};
+use leasehold_test_servers::monotonic_us;
+use leasehold_test_servers::processes::killed_with_parent;
+use leasehold_test_servers::{Proxy, RigError, Server, TIMEOUT};
 use rustix::process::Signal;
 
 use super::recordings::{Recordings, check_recordings};

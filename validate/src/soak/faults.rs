@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use leasehold_rig::proxy::Rule;
-use leasehold_rig::rng::number;
-use leasehold_rig::{RigError, now};
+use leasehold_test_servers::proxy::Rule;
+use leasehold_test_servers::rng::number;
+use leasehold_test_servers::{RigError, now};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use rustix::process::Signal;

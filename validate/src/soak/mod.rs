@@ -23,7 +23,7 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
 
-use leasehold_rig::{Program, RigError, now};
+use leasehold_test_servers::{Program, RigError, now};
 use serde::Serialize;
 
 use cluster::Cluster;

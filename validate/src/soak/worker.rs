@@ -5,8 +5,8 @@ use std::io::BufRead;
 use std::time::Duration;
 
 use leasehold::{AcquireError, Client, Guard, Loss};
-use leasehold_rig::rng::{duration, number};
-use leasehold_rig::{RigError, TIMEOUT, block_on, now};
+use leasehold_test_servers::rng::{duration, number};
+use leasehold_test_servers::{RigError, TIMEOUT, block_on, now};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use tokio::sync::watch;

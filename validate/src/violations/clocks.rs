@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use leasehold::Retry;
 use leasehold::{AcquireError, Client, Guard, Vote};
-use leasehold_rig::{Program, RigError, Server, block_on};
+use leasehold_test_servers::{Program, RigError, Server, block_on};
 
 use super::restart::hold_at_two;
 use super::{KEY, Outcome, both_hold, builder, servers, values};
@@ -63,7 +63,7 @@ struct IdleClient {
 
 impl IdleClient {
     fn connect(servers: &[Server]) -> Result<IdleClient, RigError> {
-        let runtime = leasehold_rig::runtime()?;
+        let runtime = leasehold_test_servers::runtime()?;
         let floor = Duration::from_millis(2);
         let client = builder(servers).ttl(DRIFT_TTL).drift(FACTOR_PPM, floor);
         let client = runtime.block_on(client.connect())?;

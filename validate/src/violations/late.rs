@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use leasehold::AcquireError;
-use leasehold_rig::{Program, RigError, block_on};
+use leasehold_test_servers::{Program, RigError, block_on};
 use leasehold_world::{Property, Trace, counted};
 
 use super::{KEY, Outcome, builder, calls, servers};
@@ -90,7 +90,7 @@ pub(super) fn paused_server(program: Program) -> Result<Outcome, RigError> {
         }
         // The client's task sends the release when it is next scheduled.
         let mut waited = Duration::ZERO;
-        while calls(server, "eval")? == 0 && waited < leasehold_rig::TIMEOUT {
+        while calls(server, "eval")? == 0 && waited < leasehold_test_servers::TIMEOUT {
             tokio::time::sleep(Duration::from_millis(5)).await;
             waited += Duration::from_millis(5);
         }

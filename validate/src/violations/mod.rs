@@ -14,7 +14,7 @@ use std::time::Duration;
 use std::ffi::OsString;
 
 use leasehold::Client;
-use leasehold_rig::{Program, RigError, Server};
+use leasehold_test_servers::{Program, RigError, Server};
 use serde::Serialize;
 
 /// The key of all cases.
@@ -174,7 +174,7 @@ fn servers(program: Program, count: usize) -> Result<Vec<Server>, RigError> {
         clock.step(60_000_000)?;
         clock.run(0)?;
         let is_up = || uptime_s(&server).is_ok_and(|uptime| uptime >= 60);
-        if !leasehold_rig::eventually(is_up) {
+        if !leasehold_test_servers::eventually(is_up) {
             return Err(RigError::Timeout {
                 what: "waiting for a server to report an uptime of a minute",
             });
@@ -199,7 +199,7 @@ fn builder_for(urls: impl IntoIterator<Item = String>) -> leasehold::Builder {
         delay_min: Duration::from_millis(5),
         delay_max: Duration::from_millis(15),
     };
-    Client::builder().nodes(urls).connect_timeout(leasehold_rig::TIMEOUT).retry(retry)
+    Client::builder().nodes(urls).connect_timeout(leasehold_test_servers::TIMEOUT).retry(retry)
 }
 
 /// Returns how often a server has run a command.

@@ -6,8 +6,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use leasehold::Client;
-use leasehold_rig::processes::{killed_with_parent, spawn};
-use leasehold_rig::{RigError, TIMEOUT, block_on, eventually};
+use leasehold_test_servers::processes::{killed_with_parent, spawn};
+use leasehold_test_servers::{RigError, TIMEOUT, block_on, eventually};
 use rustix::process::{Signal, getpid, kill_process};
 
 use super::{KEY, Outcome, Setup, builder, servers};

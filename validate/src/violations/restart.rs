@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leasehold::{AcquireError, Client, Guard, Vote};
-use leasehold_rig::{Program, RigError, Server, block_on, eventually, now};
+use leasehold_test_servers::{Program, RigError, Server, block_on, eventually, now};
 
 use super::{KEY, Outcome, both_hold, builder_for, calls, servers, values};
 
@@ -53,7 +53,7 @@ pub(super) fn run(program: Program, guarded: bool) -> Result<Outcome, RigError> 
                 }
                 Err(error) => return Err(error.into()),
             }
-            if began.elapsed() > leasehold_rig::TIMEOUT {
+            if began.elapsed() > leasehold_test_servers::TIMEOUT {
                 return Err(RigError::Setup("B did not acquire the lock in time".to_owned()));
             }
             tokio::time::sleep(Duration::from_millis(10)).await;

@@ -11,9 +11,9 @@ use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use leasehold_rig::monotonic_us;
-use leasehold_rig::processes::{Process, spawn};
-use leasehold_rig::{RigError, TIMEOUT};
+use leasehold_test_servers::monotonic_us;
+use leasehold_test_servers::processes::{Process, spawn};
+use leasehold_test_servers::{RigError, TIMEOUT};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use leasehold_processes::job::signals::Signals;
-use leasehold_rig::RigError;
-use leasehold_rig::proxy::{FaultCount, Rule};
+use leasehold_test_servers::RigError;
+use leasehold_test_servers::proxy::{FaultCount, Rule};
 use leasehold_world::counted;
 use serde::Serialize;
 

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use clap::builder::ArgPredicate::IsPresent;
 use leasehold_history::Cause;
-use leasehold_rig::RigError;
-use leasehold_rig::proxy::Rule;
+use leasehold_test_servers::RigError;
+use leasehold_test_servers::proxy::Rule;
 
 use crate::ci::{TestCase, publishing};
 use crate::duration::{parse_duration, positive_duration};

@@ -4,8 +4,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use leasehold_fake::{LockReport, Servers, StartError};
-use leasehold_rig::proxy::{FaultCount, Rule, Upstream};
-use leasehold_rig::{Proxy, RigError};
+use leasehold_test_servers::proxy::{FaultCount, Rule, Upstream};
+use leasehold_test_servers::{Proxy, RigError};
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 

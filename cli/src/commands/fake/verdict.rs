@@ -5,7 +5,7 @@ use leasehold_fake::{
 };
 use leasehold_history::words::list;
 use leasehold_history::{Cause, LockFailure, Severity};
-use leasehold_rig::proxy::FaultCount;
+use leasehold_test_servers::proxy::FaultCount;
 use leasehold_world::counted;
 use serde::{Serialize, Serializer};
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use leasehold::Endpoint;
 use leasehold_history::MAX_NODES;
-use leasehold_rig::proxy::{Counts, FaultCount, Route, Upstream};
-use leasehold_rig::{Proxy, RigError};
+use leasehold_test_servers::proxy::{Counts, FaultCount, Route, Upstream};
+use leasehold_test_servers::{Proxy, RigError};
 use leasehold_world::counted;
 use redis::ConnectionAddr;
 use serde::Serialize;

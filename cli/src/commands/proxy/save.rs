@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use leasehold_capture::saved_logs::{self, create_private};
 use leasehold_history::Recorder;
-use leasehold_rig::proxy::{Recorded, Recording, Trouble};
+use leasehold_test_servers::proxy::{Recorded, Recording, Trouble};
 use leasehold_world::counted;
 use serde::Serialize;
 

@@ -12,7 +12,7 @@ use leasehold_processes::origins::Answer;
 use leasehold_processes::other_servers::Watch;
 use leasehold_processes::worker::{Message, Worker};
 use leasehold_program_tester::{End, KeptRun, Log, Order, Player, Progress, RequestId, Servers};
-use leasehold_rig::RigError;
+use leasehold_test_servers::RigError;
 
 use super::logs::Keeper;
 use super::other_servers::{Consent, OtherServers, has_used_redis};
@@ -98,7 +98,7 @@ impl<'a> Workers<'a> {
         if !worker.play(self.servers, &commands, order).ok()? {
             return None;
         }
-        let began = leasehold_rig::now();
+        let began = leasehold_test_servers::now();
         let limit = virtual_time::real_limit(&self.test.settings).unwrap_or(Duration::MAX);
         let mut goes_on = true;
         while goes_on && !is_stopped() && began.elapsed() < limit {
@@ -138,7 +138,7 @@ impl<'a> Workers<'a> {
         if !worker.play(self.servers, &self.test.commands(), order)? {
             return Ok(None);
         }
-        let began = leasehold_rig::now();
+        let began = leasehold_test_servers::now();
         let mut watch = (watched_runs > 0).then(|| worker.watch());
         let mut has_started = false;
         let mut was_stopped = false;
@@ -156,7 +156,7 @@ impl<'a> Workers<'a> {
             }
             let mut pause = POLL;
             if let Some(watch) = &mut watch {
-                let before = leasehold_rig::now();
+                let before = leasehold_test_servers::now();
                 was_stopped |= self.look_for_other_servers(watch)?;
                 pause = before.elapsed().clamp(WATCH, POLL);
                 deadline = deadline.or_else(|| Some(began.elapsed() + self.time_on_other_redis()?));

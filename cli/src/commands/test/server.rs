@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use leasehold_rig::{Program, try_to_run};
+use leasehold_test_servers::{Program, try_to_run};
 
 use crate::exit::Failure;
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use leasehold_rig::Program;
+use leasehold_test_servers::Program;
 use leasehold_validate::replay::{Replayer, ServerReplay, breaks_a_script};
 use leasehold_world::{Named, Property, Trace, counted, failure_of};
 use serde::Serialize;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use indicatif::ProgressBar;
-use leasehold_rig::Program;
+use leasehold_test_servers::Program;
 use leasehold_validate::built_in_traces;
 use leasehold_validate::replay::{Replayer, ServerReplay, breaks_a_script};
 use leasehold_validate::violations::{CASES, Case, Outcome, Setup};

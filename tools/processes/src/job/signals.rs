@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
-use leasehold_rig::procfs::Status;
+use leasehold_test_servers::procfs::Status;
 use nix::libc;
 use rustix::process::Signal;
 use signal_hook::iterator::backend::SignalDelivery;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::{fmt, fs, iter};
 
-use leasehold_rig::procfs::{Stat, Status};
+use leasehold_test_servers::procfs::{Stat, Status};
 use rustix::process::{Pid, Signal, getpid, kill_process, test_kill_process};
 
 /// A row of the process table.

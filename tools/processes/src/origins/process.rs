@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use leasehold_program_tester::Ports;
-use leasehold_rig::procfs::Status;
+use leasehold_test_servers::procfs::Status;
 use rustix::process::Pid;
 use tokio::time::sleep;
 
@@ -29,7 +29,7 @@ pub(super) async fn eventually<T>(
     limit: Duration,
     mut attempt: impl FnMut() -> Option<T>,
 ) -> Option<T> {
-    let began = leasehold_rig::now();
+    let began = leasehold_test_servers::now();
     loop {
         let result = attempt();
         if result.is_some() || began.elapsed() > limit {

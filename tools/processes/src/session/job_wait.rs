@@ -114,7 +114,7 @@ async fn await_end(
     let mut load = Load::default();
     let mut times = Times::default();
     while times.total <= limits.total && times.idle <= limits.idle {
-        let before = leasehold_rig::now();
+        let before = leasehold_test_servers::now();
         let ended = timeout(load::INTERVAL, copy.command_ended()).await;
         let of_server = server.as_mut().map(|server| server.busy_time()).unwrap_or_default();
         let busy = load.busy_time(copy).max(of_server);

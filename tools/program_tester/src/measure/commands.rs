@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use leasehold_history::monitor::{Item, Parser, write};
 use leasehold_history::words::key_name;
 use leasehold_history::{Reply, Request};
-use leasehold_rig::proxy::resp;
+use leasehold_test_servers::proxy::resp;
 use redis::Value;
 
 use super::traffic::{Exchange, Traffic};

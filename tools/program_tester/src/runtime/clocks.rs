@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold_rig::RigError;
+use leasehold_test_servers::RigError;
 
 use super::{Runtime, wall_clock};
 use crate::log::{MS, Micros, SECOND};

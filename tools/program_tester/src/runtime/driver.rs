@@ -67,7 +67,7 @@ impl Driver {
                 .collect(),
             suspensions: (0..workers).map(|_| watch::Sender::new(false)).collect(),
             recalls: Cell::new(0),
-            began: Cell::new(leasehold_rig::now().into()),
+            began: Cell::new(leasehold_test_servers::now().into()),
             skipped_before: Cell::default(),
             nodes: Rc::new(nodes),
             keys: RefCell::default(),

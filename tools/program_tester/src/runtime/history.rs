@@ -10,7 +10,7 @@ use leasehold_history::words::key_name;
 use leasehold_history::{
     Assumption, Cause, Event, History, Note, Options, Reply, Request, Waits, advice,
 };
-use leasehold_rig::proxy::resp;
+use leasehold_test_servers::proxy::resp;
 use redis::Value;
 use tokio::net::unix::OwnedWriteHalf;
 

@@ -27,7 +27,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
-use leasehold_rig::{RigError, Server};
+use leasehold_test_servers::{RigError, Server};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::{JoinHandle, spawn_local};
@@ -195,7 +195,7 @@ impl Runtime {
         }
         driver.scheduler.replace(order.scheduler());
         driver.controls.replace(controls);
-        driver.began.set(leasehold_rig::now().into());
+        driver.began.set(leasehold_test_servers::now().into());
         driver.skipped_before.set(leasehold_virtual_time::skipped());
         let epoch = wall_clock();
         driver.update(|scheduler, run| scheduler.start(run));

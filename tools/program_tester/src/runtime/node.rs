@@ -4,8 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use leasehold_rig::Server;
-use leasehold_rig::proxy::resp::{self, Buffer};
+use leasehold_test_servers::Server;
+use leasehold_test_servers::proxy::resp::{self, Buffer};
 use redis::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;

@@ -93,7 +93,7 @@ impl Seen {
 
 #[cfg(test)]
 mod tests {
-    use leasehold_rig::proxy::resp;
+    use leasehold_test_servers::proxy::resp;
 
     use super::super::request::Reader;
     use super::*;

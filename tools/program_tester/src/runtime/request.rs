@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_rig::proxy::pairing::Kind;
-use leasehold_rig::proxy::resp::{self, Buffer, Message, NotResp};
+use leasehold_test_servers::proxy::pairing::Kind;
+use leasehold_test_servers::proxy::resp::{self, Buffer, Message, NotResp};
 use redis::Value;
 
 use crate::log::{Deployment, Hint, Micros};

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use leasehold_rig::proxy::pairing::Kind;
+use leasehold_test_servers::proxy::pairing::Kind;
 
 use super::proxy::Proxy;
 use super::request::Received;

@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
 
 use leasehold_history::words::key_name;
-use leasehold_rig::proxy::pairing::Kind;
+use leasehold_test_servers::proxy::pairing::Kind;
 
 use super::{Link, Subjects};
 use crate::log::Request;

@@ -4,8 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::rc::Rc;
 
-use leasehold_rig::proxy::pairing::{self, Kind, Pairing};
-use leasehold_rig::proxy::resp;
+use leasehold_test_servers::proxy::pairing::{self, Kind, Pairing};
+use leasehold_test_servers::proxy::resp;
 use redis::Value;
 use tokio::net::tcp::OwnedWriteHalf;
 use tokio::sync::Notify;

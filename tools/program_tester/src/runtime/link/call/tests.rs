@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_rig::Program;
+use leasehold_test_servers::Program;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::string::string_regex;

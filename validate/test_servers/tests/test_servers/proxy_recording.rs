@@ -5,8 +5,8 @@ use std::net::{Ipv4Addr, Shutdown, TcpStream};
 use std::sync::{Arc, Mutex};
 
 use leasehold_history::Recorder;
-use leasehold_rig::proxy::{Proxy, Recorded, Recording, Route, Trouble};
-use leasehold_rig::{Program, Server, eventually};
+use leasehold_test_servers::proxy::{Proxy, Recorded, Recording, Route, Trouble};
+use leasehold_test_servers::{Program, Server, eventually};
 
 /// A file in memory. Writing waits while it is locked, and fails while it is `None`.
 #[derive(Clone)]
@@ -200,7 +200,7 @@ fn faults_are_recorded_as_the_server_saw_them() {
 #[test]
 fn a_request_may_have_run_from_its_sending_to_its_reply() {
     let rig = Rig::start(&["delay 300ms SET"]);
-    let started = leasehold_rig::now();
+    let started = leasehold_test_servers::now();
     rig.run("+a");
     let since_delay = started.elapsed().as_micros() - 300_000;
     let (text, _) = rig.finish();

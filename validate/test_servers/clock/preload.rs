@@ -1,7 +1,7 @@
 //! A controlled wall clock for Redis servers, preloaded with `LD_PRELOAD`.
 //!
 //! Redis stores the expiry of a key as a time on the wall clock, which it reads with three of
-//! the functions below. They read a file that `validate/rig/src/clock.rs` writes. The monotonic clock, which
+//! the functions below. They read a file that `validate/test_servers/src/clock.rs` writes. The monotonic clock, which
 //! drives the event loop of Redis, is unchanged, so a server keeps working while its wall clock
 //! stands still.
 //!
@@ -36,7 +36,7 @@ pub struct Timeval {
     microseconds: i64,
 }
 
-/// The control file, as `validate/rig/src/clock.rs` writes it.
+/// The control file, as `validate/test_servers/src/clock.rs` writes it.
 #[repr(C)]
 struct Control {
     /// Odd during a write.

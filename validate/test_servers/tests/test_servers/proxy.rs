@@ -5,8 +5,8 @@ use std::net::TcpStream;
 use std::thread::sleep;
 use std::time::Duration;
 
-use leasehold_rig::proxy::{Proxy, Rule, Upstream};
-use leasehold_rig::{Program, RigError, Server, TIMEOUT, eventually, now};
+use leasehold_test_servers::proxy::{Proxy, Rule, Upstream};
+use leasehold_test_servers::{Program, RigError, Server, TIMEOUT, eventually, now};
 
 /// How long to wait before concluding that no reply comes.
 const SILENCE: Duration = Duration::from_millis(100);

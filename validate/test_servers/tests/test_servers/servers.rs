@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::thread;
 
-use leasehold_rig::{Program, Server, eventually};
+use leasehold_test_servers::{Program, Server, eventually};
 
 #[test]
 #[ignore = "slow"]
