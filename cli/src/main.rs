@@ -16,8 +16,6 @@ mod output;
 mod page;
 mod playback;
 mod progress;
-#[cfg(test)]
-mod released_flags;
 mod report;
 mod root_causes;
 mod search;
@@ -73,8 +71,6 @@ enum Command {
     Completions(commands::completions::CompletionsArgs),
     /// Write the man pages to a folder
     Man(commands::man::ManArgs),
-    #[command(flatten)]
-    Compat(commands::compat::Command),
     #[cfg(servers)]
     #[command(flatten)]
     Servers(commands::for_servers::Command),
@@ -94,8 +90,7 @@ fn parse() -> Result<Cli, ExitCode> {
     let arguments: Vec<_> = std::env::args_os().collect();
     secrets::remember(&arguments);
     let failed = |failure| exit::code(Err(failure));
-    let arguments =
-        commands::compat::translate(commands::explain::mark_words(arguments)).map_err(failed)?;
+    let arguments = commands::explain::mark_words(arguments);
     let answered = |answer| help::usage(command(), &answer, &arguments);
     let mut command = command();
     let matches = command.try_get_matches_from_mut(&arguments).map_err(answered)?;
@@ -125,18 +120,13 @@ fn main() -> ExitCode {
         Command::Check(args) => exit::code(commands::check::run(&args)),
         Command::Conform(args) => exit::code(commands::conform::run(&args)),
         Command::Explore(args) => exit::code(commands::explore::run(&args)),
-        Command::Sim(commands::sim::SimArgs {
-            merge: Some(commands::sim::Merge::Merge(args)),
-            ..
-        })
-        | Command::Merge(args) => exit::code(commands::merge::run(&args)),
+        Command::Merge(args) => exit::code(commands::merge::run(&args)),
         Command::Sim(args) => exit::code(commands::sim::run(&args)),
         Command::Replay(args) => exit::code(commands::replay::run(&args)),
         Command::Shrink(args) => exit::code(commands::shrink::run(&args)),
         Command::Advise(args) => exit::code(commands::advise::run(&args)),
         Command::Completions(args) => exit::code(Ok(commands::completions::run(&args, command()))),
         Command::Man(args) => exit::code(commands::man::run(&args, command())),
-        Command::Compat(command) => exit::code(commands::compat::run(&command)),
         #[cfg(servers)]
         Command::Servers(command) => commands::for_servers::run(command),
         #[cfg(not(servers))]

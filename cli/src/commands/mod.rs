@@ -2,7 +2,6 @@
 
 pub(crate) mod advise;
 pub(crate) mod check;
-pub(crate) mod compat;
 pub(crate) mod completions;
 pub(crate) mod conform;
 pub(crate) mod diagnose;

@@ -11,7 +11,7 @@ use leasehold_world::{LockFailure, counted};
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure};
 use crate::layout::bar;
-use crate::output::{Kind, check_files, check_folder, write};
+use crate::output::{check_folder, write};
 use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 use crate::servers::worker::{WorkerKind, worker_command};
@@ -37,9 +37,6 @@ pub(crate) struct SoakArgs {
     /// Write the report to DIR, or to `reports`
     #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports")]
     write: Option<PathBuf>,
-    /// From 0.1.0: write the report to FILE
-    #[arg(long, value_name = "FILE", hide = true)]
-    report: Option<PathBuf>,
     /// Save recordings that do not conform in DIR
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
@@ -51,7 +48,6 @@ pub(crate) struct SoakArgs {
 /// Runs the command.
 pub(crate) fn run(args: &SoakArgs) -> Result<ExitStatus, Failure> {
     args.write.as_deref().map(check_folder).transpose()?;
-    check_files(&[("--report", args.report.as_deref(), Kind::Soak)])?;
     let temporary = tempfile::tempdir();
     let temporary =
         temporary.map_err(|error| Failure::Write { path: std::env::temp_dir(), error })?;
@@ -76,8 +72,8 @@ pub(crate) fn run(args: &SoakArgs) -> Result<ExitStatus, Failure> {
     let result = result?;
     let report = report(args, &result);
     report.print(args.json)?;
-    for path in args.write.iter().map(|folder| folder.join("soak.md")).chain(args.report.clone()) {
-        write(&path, &report.markdown())?;
+    if let Some(folder) = &args.write {
+        write(&folder.join("soak.md"), &report.markdown())?;
     }
     Ok(match () {
         () if !result.is_correct() => ExitStatus::Failed,

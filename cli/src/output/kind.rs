@@ -17,8 +17,6 @@ pub(crate) enum Kind {
     Picture,
     /// A trace, or a plan of `sim --client`.
     Run,
-    /// The report of `soak`.
-    Soak,
     /// A file that must never replace another, such as a description, which users edit.
     New,
 }
@@ -35,8 +33,6 @@ impl Kind {
             Kind::Picture
         } else if matches!(InputKind::of(&text), Some(InputKind::Trace | InputKind::ClientPlan)) {
             Kind::Run
-        } else if text.starts_with("# soak of") || text.starts_with("# a soak of") {
-            Kind::Soak
         } else {
             Kind::New
         }
@@ -62,7 +58,6 @@ impl Kind {
             Kind::Page => "is not a page",
             Kind::Picture => "is not an SVG image",
             Kind::Run => "is neither a trace nor a plan",
-            Kind::Soak => "is not the report of a soak",
             Kind::New => "exists and is left as it is",
         }
     }

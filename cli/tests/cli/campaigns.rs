@@ -151,7 +151,7 @@ fn merged_results_are_those_of_a_single_campaign() {
         assert_eq!(code, 1, "{json}");
         fs::write(folder.path().join(name), json).unwrap();
     }
-    let merge = ["sim", "merge", "b.json", "a.json"];
+    let merge = ["merge", "b.json", "a.json"];
     let (code, merged) = run(folder.path(), &[&merge[..], &["--json"]].concat());
     assert_eq!((code, without_time(&merged)), (1, without_time(&sim("100..633", true).1)));
     let tables = |text: String| {
@@ -161,7 +161,7 @@ fn merged_results_are_those_of_a_single_campaign() {
     assert_eq!(tables(run(folder.path(), &merge).1), tables(sim("100..633", false).1));
 
     let refused = |files: &[&str], code: i32, expected: &[&str]| {
-        refused(folder.path(), &[&["sim", "merge"], files].concat(), code, expected);
+        refused(folder.path(), &[&["merge"], files].concat(), code, expected);
     };
     refused(&["a.json", "d.json"], 2, &["100..300", "700..710", "not adjacent"]);
     refused(&["a.json", "a.json"], 2, &["not adjacent"]);

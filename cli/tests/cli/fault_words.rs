@@ -6,7 +6,7 @@ use leasehold_model::description;
 use leasehold_world::Faults;
 use serde_json::json;
 
-use crate::released_files::Files;
+use crate::files::Files;
 
 /// The faults that the manual lists for a place, each with its earlier word there.
 fn listed(place: &str) -> Vec<(&'static str, Option<&'static str>)> {

@@ -2,11 +2,9 @@
 //! The traces in `tests/first_release` are from its reports. Its client wrote `hand-over.jsonl`;
 //! `recording.jsonl` is constructed from its format and state machine, with every kind of event.
 
-use std::path::Path;
-
 use leasehold_tests::command::Ended;
 
-use crate::released_files::Files;
+use crate::files::Files;
 
 const RECORDING: &str = include_str!("../first_release/recording.jsonl");
 
@@ -26,49 +24,6 @@ fn assert_ends(ended: &Ended, code: i32, text: &str) {
 
 #[test]
 #[ignore = "slow"]
-fn renamed_options_work_and_name_their_replacement() {
-    let files = files();
-    let shrunk = files.run("shrink 24 --lifecycle detached --out a.trace");
-    assert!(shrunk.stderr.contains("--out is deprecated; write --save"), "{shrunk:?}");
-    assert!(files.read("a.trace").starts_with("leasehold trace"));
-
-    let search = "check --scope hazards --lifecycle joined --extend touch --transport fifo";
-    let checked = files.run(&format!("{search} --timeout 600 --cell-timeout 600"));
-    assert_ends(&checked, 0, "write --case-timeout 600s");
-
-    let simulated = files.run("sim --from 500 --minutes 0.002 --causes --threads 1 --json");
-    assert_eq!(simulated.code, 0, "{simulated:?}");
-    assert!(simulated.stdout.replace([' ', '\n'], "").contains("\"start\":500"), "{simulated:?}");
-
-    let old = files.run("advise --ttl-ms 10000 --latency-ms 0.5,5,20 --max-hours 1");
-    let new = files.run("advise --ttl 10s --latency 500us,5ms,20ms --max-hours 1");
-    assert_eq!((old.code, old.stdout), new.quiet());
-}
-
-#[test]
-fn an_error_after_a_renamed_option_names_its_cause() {
-    assert_ends(&files().run("check --map nothing"), 2, "invalid value 'nothing' for '--sweep");
-}
-
-#[test]
-fn removed_options_name_their_replacement() {
-    let files = files();
-    for (line, remedy) in [
-        ("sim --steer gap", "--profile hostile"),
-        ("sim --check-determinism", "compare the digests"),
-        ("sim merge a.json --svg=a.svg", "--json"),
-        ("sim --from 7", "--seeds A..B"),
-        ("advise --ttl-ms 9000 --latency-file f", "--latency 1ms"),
-        ("advise --lease-hours 1", "--max-hours"),
-        ("covers --only reset", "all small scopes"),
-        ("drift --json", "Markdown"),
-    ] {
-        assert_ends(&files.run(line), 2, remedy);
-    }
-}
-
-#[test]
-#[ignore = "slow"]
 fn the_hand_over_has_the_same_names() {
     let files = files();
     assert_ends(&files.run("replay adopt.trace --verbose"), 1, "*** two_holders");
@@ -83,16 +38,6 @@ fn the_hand_over_has_the_same_names() {
     let mutated = "sim --profile handover --seeds 0..1000 --mutant hand-over-undrained";
     assert_ends(&files.run(mutated), 1, "write_after_hand_over");
     assert_ends(&files.run("sim --profile handover --lifecycle sleep"), 2, "lifecycle joined");
-}
-
-#[test]
-#[ignore = "slow"]
-fn drift_prints_and_writes_its_report() {
-    let files = files();
-    let (code, printed) = files.run("drift --reports out").quiet();
-    assert_eq!((code, printed.trim_end()), (0, files.read("out/drift.md").trim_end()));
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("../reports/drift.md");
-    assert_eq!(files.read("out/drift.md"), std::fs::read_to_string(stored).unwrap());
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! `--help`, `--version`, `completions` and `man`.
 
-use crate::released_files::Files;
+use crate::files::Files;
 
 #[test]
 fn the_help_fits_one_screen_and_the_rest_is_in_help_all() {

@@ -1,11 +1,11 @@
 //! Files as editors and shells save them read like clean ones; for others, the cause is named.
 
-use crate::released_files::{CHECK_EXPECTED, Files};
+use crate::files::{CHECK_EXPECTED, Files};
 
 /// A file of each format, and a command that reads it.
 const FORMATS: [(&str, &str); 6] = [
     ("settings.json", "check --settings settings.json"),
-    ("results-0.json", "sim merge results-0.json"),
+    ("results-0.json", "merge results-0.json"),
     ("ticks.trace", "replay ticks.trace"),
     ("recording.jsonl", "conform recording.jsonl"),
     ("plan.json", "replay plan.json"),

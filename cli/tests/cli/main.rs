@@ -33,6 +33,7 @@ mod fake_command;
 #[cfg(feature = "servers")]
 mod fake_findings;
 mod fault_words;
+mod files;
 mod first_release;
 mod help;
 mod input_files;
@@ -52,9 +53,6 @@ mod premises;
 mod proxy;
 mod real_locks;
 mod recheck;
-mod released_files;
-#[cfg(feature = "servers")]
-mod released_json;
 mod replay_page;
 mod run;
 mod run_jobs;

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use leasehold_tests::command::{Ended, command};
 
-use crate::released_files::Files;
+use crate::files::Files;
 
 fn program(files: &Files, line: &str) -> Command {
     command(files.path(), &line.split(' ').collect::<Vec<_>>())
@@ -24,7 +24,7 @@ fn a_failed_write_exits_4_but_a_closed_pipe_is_no_error() {
         "conform recording.jsonl",
         "sim --seeds 0..2 --json",
         "sim --client --seeds 0..1",
-        "sim merge results-0.json",
+        "merge results-0.json",
         "replay ticks.trace",
         "shrink ticks.trace --json",
         "advise --ttl 10s --latency 1ms,2ms,3ms --max-hours 1 --target-loss-per-day 1000",

@@ -7,7 +7,7 @@ use std::process::Command;
 use leasehold_tests::command::{Ended, command};
 use leasehold_tests::eventually;
 
-use crate::released_files::Files;
+use crate::files::Files;
 
 /// Commands that end with an option for a file, and a part of what they write there.
 const WRITERS: [(&str, &str); 10] = [
@@ -26,7 +26,7 @@ const WRITERS: [(&str, &str); 10] = [
 const OLD_PASS: &str = "<testsuites tests=\"25\" failures=\"0\" errors=\"0\"/>";
 
 fn files() -> Files {
-    let files = Files::of_all_releases();
+    let files = Files::copy_of(&["files", "b36f5d9"]);
     files.write("fails.toml", "version = 1\n[test.billing]\ncommand = 'false'");
     files
 }
@@ -38,7 +38,7 @@ fn a_file_of_another_kind_is_refused_and_stays() {
     files.write("pom.xml", "<project/>");
     files.write("photo", [0xff, 0xd8, 0xff, 0xe0]);
     symlink("redis-py.toml", files.path().join("link")).unwrap();
-    let others = ["soak --for 1s --report", "diagnose --example --description"];
+    let others = ["diagnose --example --description"];
     for line in WRITERS.map(|(line, _)| line).into_iter().chain(others) {
         for name in ["redis-py.toml", "link", "settings.json", "pom.xml", "photo"] {
             let content = || fs::read(files.path().join(name)).unwrap();

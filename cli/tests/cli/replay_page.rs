@@ -3,7 +3,7 @@
 use leasehold_world::LockFailure;
 use roxmltree::Document;
 
-use crate::released_files::Files;
+use crate::files::Files;
 
 /// The page is also well-formed XML, except for its first line.
 fn parse(page: &str) -> Document<'_> {

@@ -4,7 +4,7 @@ use leasehold_tests::command::{Ended, command};
 use leasehold_tests::signal;
 use serde_json::{Value, json};
 
-use crate::released_files::Files;
+use crate::files::Files;
 
 const CHECK: &str = "check --scope exclusion --lifecycle sleep";
 const LOCK: &str = "library = 'go-redsync'\nttl = '8s'\nrenew_every = '2s'\n";

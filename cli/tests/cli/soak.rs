@@ -38,8 +38,6 @@ fn overlaps_are_detected_when_clocks_run_too_fast() {
             return false;
         }
         assert_eq!(output.status.code(), Some(1), "{output:?}");
-        #[cfg(feature = "servers")]
-        crate::released_json::assert_released_fields("soak", &result);
         true
     });
 }

@@ -8,7 +8,7 @@ use leasehold_tests::command::{Ended, command};
 use rustix::pty::{self, OpenptFlags};
 use rustix::termios::{Winsize, tcsetwinsize};
 
-use crate::released_files::Files;
+use crate::files::Files;
 
 /// The standard output of the program in a terminal of this width.
 fn in_terminal(files: &Files, columns: u16, line: &str) -> String {

@@ -27,10 +27,9 @@ pub(crate) struct Expectation {
     pub(crate) reason: String,
     /// The number of distinct states.
     pub(crate) states: usize,
-    /// The number in earlier releases, if a correction of the model has changed it. In a user's file, it
-    /// stands for today's.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    released_states: Option<usize>,
+    /// A second number of states, which files of 0.1.1 to 0.1.7 may have. It is not compared.
+    #[serde(default, skip_serializing, rename = "released_states")]
+    _released_states: Option<usize>,
     /// The violated properties, each with the number of steps in its shortest counterexample.
     pub(crate) breaks: BTreeMap<String, usize>,
     /// Whether the case is newer than some files of users. If one lacks it, the built-in expectation
@@ -50,9 +49,6 @@ pub(crate) fn read(path: Option<&Path>) -> Result<Vec<Expectation>, Failure> {
     for wanted in &mut own {
         let breaks = std::mem::take(&mut wanted.breaks).into_iter();
         wanted.breaks = breaks.map(|(name, steps)| (property_name(name), steps)).collect();
-        let is_corrected =
-            |it: &&Expectation| it.case == wanted.case && it.released_states == Some(wanted.states);
-        wanted.states = built_in.iter().find(is_corrected).map_or(wanted.states, |it| it.states);
     }
     for fallback in built_in.into_iter().filter(|it| it.optional) {
         if own.iter().all(|it| it.case != fallback.case) {

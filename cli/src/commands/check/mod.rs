@@ -8,8 +8,6 @@ use leasehold_model::sweeps::SweepKind;
 use leasehold_protocol::{Extend, Mutant, Span, Transport};
 use leasehold_world::Lifecycle;
 
-pub(crate) use reports::simulated_states;
-
 use self::sweep::parse_sweep;
 use self::verdict::Verdict;
 use crate::ci;

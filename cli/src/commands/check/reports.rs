@@ -56,7 +56,7 @@ pub(super) fn write_all(
 
 /// Checks that the model checker has visited every state that the simulator visits, and returns a
 /// report.
-pub(crate) fn simulated_states() -> Result<String, Failure> {
+fn simulated_states() -> Result<String, Failure> {
     let simulate = |seed, scope| record_plan(&Plan::in_ticks(seed, scope)).1;
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let control = Control { threads, progress: &|_| true, cross_check_up_to: 0 };

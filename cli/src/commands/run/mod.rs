@@ -103,7 +103,7 @@ pub(crate) struct RunArgs {
     /// Use the restart guard with one or two servers, too; all clients must do the same
     #[arg(long, help_heading = "Servers that fail or restart")]
     restart_guard: bool,
-    /// From 0.1.0: count servers that have just restarted, which is only safe in tests
+    /// Count servers that have just restarted, which is only safe in tests
     #[arg(long, hide = true, conflicts_with = "restart_guard")]
     #[arg(help_heading = "Servers that fail or restart")]
     no_restart_guard: bool,

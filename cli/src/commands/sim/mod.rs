@@ -37,7 +37,6 @@ const PARTS: u64 = 1_000_000;
 
 /// Options of `leasehold sim`.
 #[derive(clap::Args, Debug)]
-#[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct SimArgs {
     /// The description of your lock, as `leasehold init` writes it. Without one, each run draws its
     /// own settings
@@ -69,15 +68,6 @@ pub(crate) struct SimArgs {
     client: bool,
     #[command(flatten)]
     seed_options: SeedOptions,
-    #[command(subcommand)]
-    pub(crate) merge: Option<Merge>,
-}
-
-#[derive(clap::Subcommand, Debug)]
-pub(crate) enum Merge {
-    /// The same as `leasehold merge`
-    #[command(hide = true)]
-    Merge(MergeArgs),
 }
 
 impl Output {
@@ -105,7 +95,7 @@ fn dispatch(args: &SimArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Fai
     }
     if let [first, second, ..] = &args.file[..] {
         return Err(Failure::Argument(format!(
-            "{} and {}: sim takes one description; run it once for each, or put `merge` right after `sim`",
+            "{} and {}: sim takes one description; run it once for each, or use `leasehold merge` for results",
             first.display(),
             second.display()
         )));
