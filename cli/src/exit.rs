@@ -7,7 +7,6 @@ use std::sync::OnceLock;
 
 use leasehold_model::case::CaseError;
 use leasehold_model::description::InvalidFile;
-use leasehold_model::inclusion::InclusionError;
 use leasehold_record::RecordingError;
 use leasehold_sim::{MergeError, ShrinkError};
 use leasehold_world::{ReplayError, ScopeError, TraceError};
@@ -17,7 +16,7 @@ use crate::secrets::masked;
 
 /// The outcome of a command that ran without an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ExitStatus {
+pub enum ExitStatus {
     Success,
     /// The results are not as expected.
     Failed,
@@ -29,7 +28,7 @@ pub(crate) enum ExitStatus {
 
 impl ExitStatus {
     /// A violation is final, so it counts even if the command was stopped early.
-    pub(crate) fn of(as_expected: bool, truncated: bool) -> ExitStatus {
+    pub fn of(as_expected: bool, truncated: bool) -> ExitStatus {
         match (as_expected, truncated) {
             (false, _) => ExitStatus::Failed,
             (true, true) => ExitStatus::Truncated,
@@ -38,7 +37,7 @@ impl ExitStatus {
     }
 
     /// The status of two checks together.
-    pub(crate) fn and(self, other: ExitStatus) -> ExitStatus {
+    pub fn and(self, other: ExitStatus) -> ExitStatus {
         let both = [self, other];
         ExitStatus::of(!both.contains(&ExitStatus::Failed), both.contains(&ExitStatus::Truncated))
     }
@@ -46,7 +45,7 @@ impl ExitStatus {
 
 /// An error that ends a command.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub enum Failure {
     #[error("{0}")]
     Argument(String),
     /// A command of the user is broken. The text may quote lines of its output.
@@ -57,9 +56,6 @@ pub(crate) enum Failure {
     Scope(#[from] ScopeError),
     #[error("{case}: {error}")]
     Case { case: String, error: CaseError },
-    /// The simulator reached a state that the model checker never visited.
-    #[error("{scope}: {error}")]
-    Inclusion { scope: String, error: InclusionError },
     #[error("{}: {error}", path.display())]
     Trace { path: PathBuf, error: TraceError },
     #[error("{}: {error}", path.display())]
@@ -114,7 +110,7 @@ impl Failure {
             | Failure::Input { .. }
             | Failure::Lock { .. }
             | Failure::Merge(_) => 2,
-            Failure::Case { .. } | Failure::Inclusion { .. } | Failure::NotReproduced { .. } => 1,
+            Failure::Case { .. } | Failure::NotReproduced { .. } => 1,
             Failure::Read { .. }
             | Failure::Write { .. }
             | Failure::Json(_)
@@ -129,7 +125,7 @@ static OUTPUT_ERROR: OnceLock<io::Error> = OnceLock::new();
 
 /// The exit code for this result, or 4 if output was lost. A failure is also printed to standard
 /// error, on one line unless it quotes the output of a server or a command.
-pub(crate) fn code(result: Result<ExitStatus, Failure>) -> ExitCode {
+pub fn code(result: Result<ExitStatus, Failure>) -> ExitCode {
     let code = match result {
         Ok(ExitStatus::Success) => 0,
         Ok(ExitStatus::Failed) => 1,
@@ -159,7 +155,7 @@ pub(crate) fn print_error(text: &str) {
 }
 
 /// Prints a line about the command's progress to standard error.
-pub(crate) fn print_notice(text: &str) {
+pub fn print_notice(text: &str) {
     print_to_stderr(&printable(text));
 }
 
@@ -170,7 +166,7 @@ pub(crate) fn print_to_stderr(text: &str) {
 
 /// Prints lines to standard output, with control characters escaped, and wrapped if a terminal is
 /// too narrow for them. After a failed write, [`code`] returns 4. A closed pipe is not an error.
-pub(crate) fn print_line(text: impl std::fmt::Display) {
+pub fn print_line(text: impl std::fmt::Display) {
     print_styled(&Stream::Output.fitted(&printable_lines(&text.to_string())));
 }
 

@@ -105,7 +105,7 @@ pub(crate) fn check_files(options: &[(&str, Option<&Path>, Kind)]) -> Result<(),
 }
 
 /// Checks that files can be written to `folder`, which need not exist yet.
-pub(crate) fn check_folder(folder: &Path) -> Result<(), Failure> {
+pub fn check_folder(folder: &Path) -> Result<(), Failure> {
     try_creating_in(folder).map_err(failed(folder))
 }
 
@@ -123,7 +123,7 @@ pub(crate) fn has_earlier(path: &Path, kind: Kind) -> bool {
 }
 
 /// Writes `text` to `path`, without secrets. Links, pipes and devices stay what they are.
-pub(crate) fn write(path: &Path, text: &str) -> Result<(), Failure> {
+pub fn write(path: &Path, text: &str) -> Result<(), Failure> {
     let text = masked(text);
     let written = Target::of(path).and_then(|target| match target {
         Target::File(file) => {

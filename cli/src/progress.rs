@@ -9,7 +9,7 @@ use indicatif::ProgressBar;
 use crate::layout::bar;
 
 /// Returns a flag that Ctrl-C and SIGTERM set. A second Ctrl-C ends the program at once.
-pub(crate) fn stop_on_signal() -> Arc<AtomicBool> {
+pub fn stop_on_signal() -> Arc<AtomicBool> {
     let stop = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&stop);
     let handler = move || {
@@ -27,12 +27,12 @@ pub(crate) fn stop_on_signal() -> Arc<AtomicBool> {
 
 /// The clock for progress bars, time limits and durations. No verdict depends on it.
 #[expect(clippy::disallowed_methods, reason = "for display and time limits only")]
-pub(crate) fn now() -> Instant {
+pub fn now() -> Instant {
     Instant::now()
 }
 
 /// A progress bar over `total` searches or similar items.
-pub(crate) fn progress_bar(total: u64, hidden: bool) -> ProgressBar {
+pub fn progress_bar(total: u64, hidden: bool) -> ProgressBar {
     bar(total, "{bar:10} {pos}/{len}  {time}  {prefix}  {msg}", hidden)
 }
 

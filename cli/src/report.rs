@@ -13,7 +13,7 @@ use crate::layout::{Stream, WIDTH, fitted, printable_lines, wrapped_for};
 /// How serious a finding is. The order is that in which findings are sorted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Level {
+pub enum Level {
     Error,
     Warning,
     Note,
@@ -25,7 +25,7 @@ pub(crate) enum Level {
 /// `--json` prints `data`, a type that derives [`Serialize`]. The blocks are the same result as
 /// text.
 #[derive(Debug)]
-pub(crate) struct Report<T> {
+pub struct Report<T> {
     data: T,
     blocks: Vec<Block>,
 }
@@ -43,17 +43,17 @@ enum Block {
 }
 
 impl<T: Serialize> Report<T> {
-    pub(crate) fn new(data: T) -> Report<T> {
+    pub fn new(data: T) -> Report<T> {
         Report { data, blocks: Vec::new() }
     }
 
     /// Adds a heading; `depth` is 1 for the title.
-    pub(crate) fn heading(&mut self, depth: usize, text: impl Into<String>) {
+    pub fn heading(&mut self, depth: usize, text: impl Into<String>) {
         self.blocks.push(Block::Heading { depth, text: shown(text) });
     }
 
     /// Adds a paragraph.
-    pub(crate) fn text(&mut self, text: impl Into<String>) {
+    pub fn text(&mut self, text: impl Into<String>) {
         self.blocks.push(Block::Text(shown(text)));
     }
 
@@ -76,7 +76,7 @@ impl<T: Serialize> Report<T> {
 
     /// Adds preformatted lines, such as the steps of a run. A narrow terminal wraps them, except
     /// for the commands of this program.
-    pub(crate) fn code(&mut self, text: impl Into<String>) {
+    pub fn code(&mut self, text: impl Into<String>) {
         self.blocks.push(Block::Code(shown(text)));
     }
 
@@ -86,7 +86,7 @@ impl<T: Serialize> Report<T> {
     }
 
     /// Adds a table, unless it has no rows. Columns of numbers are right-aligned.
-    pub(crate) fn table<Row: IntoIterator<Item: Into<String>>>(
+    pub fn table<Row: IntoIterator<Item: Into<String>>>(
         &mut self,
         header: impl IntoIterator<Item: Into<String>>,
         rows: impl IntoIterator<Item = Row>,
@@ -100,12 +100,7 @@ impl<T: Serialize> Report<T> {
     }
 
     /// Adds a finding. `advice` tells the user what to do, and may be empty.
-    pub(crate) fn finding(
-        &mut self,
-        level: Level,
-        text: impl Into<String>,
-        advice: impl Into<String>,
-    ) {
+    pub fn finding(&mut self, level: Level, text: impl Into<String>, advice: impl Into<String>) {
         self.blocks.push(Block::Finding { level, text: shown(text), advice: shown(advice) });
     }
 
@@ -124,7 +119,7 @@ impl<T: Serialize> Report<T> {
     }
 
     /// Prints the report to standard output.
-    pub(crate) fn print(&self, json: bool) -> Result<(), Failure> {
+    pub fn print(&self, json: bool) -> Result<(), Failure> {
         if json {
             print_verbatim(self.json()?);
         } else {
@@ -172,7 +167,7 @@ impl<T: Serialize> Report<T> {
         paint(text.trim_end())
     }
 
-    pub(crate) fn markdown(&self) -> String {
+    pub fn markdown(&self) -> String {
         let mut text = String::new();
         let mut in_list = false;
         for block in &self.blocks {
@@ -244,7 +239,7 @@ const MARKS: [char; 4] = ['\u{2061}', '\u{2062}', '\u{2063}', '\u{2064}'];
 const END: char = MARKS[3];
 
 /// Marks `text` with the colour of `level`, for a paragraph or a table cell.
-pub(crate) fn coloured(level: Level, text: &str) -> String {
+pub fn coloured(level: Level, text: &str) -> String {
     let mark = match level {
         Level::Error => MARKS[0],
         Level::Warning => MARKS[1],

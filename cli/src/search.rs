@@ -13,14 +13,14 @@ use leasehold_world::{Property, Scope, Trace, counted};
 
 use crate::exit::Failure;
 use crate::layout::bar;
-use crate::progress::now;
+use crate::progress::{now, stop_on_signal};
 
 /// How long the search for the traces of known violations may go on after a limit was reached.
 const GRACE: Duration = Duration::from_secs(15);
 
 /// The limits of searches: Ctrl-C, time and memory.
 #[derive(Clone)]
-pub(crate) struct Limits {
+pub struct Limits {
     pub(crate) stop: Arc<AtomicBool>,
     pub(crate) deadline: Option<Instant>,
     pub(crate) case_timeout: Option<Duration>,
@@ -30,6 +30,21 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
+    /// The limits that `--timeout`, `--case-timeout` and `--memory` set. Ctrl-C ends a search too.
+    pub fn new(
+        timeout: Option<Duration>,
+        case_timeout: Option<Duration>,
+        memory_gib: Option<u64>,
+    ) -> Self {
+        let usual = Limits::until(stop_on_signal());
+        Limits {
+            deadline: timeout.map(|timeout| now() + timeout),
+            case_timeout,
+            memory_bytes: memory_gib.map_or(usual.memory_bytes, |gib| gib.saturating_mul(1 << 30)),
+            ..usual
+        }
+    }
+
     /// Those of `check` without options. `stop` ends a search.
     pub(crate) fn until(stop: Arc<AtomicBool>) -> Self {
         Limits {
@@ -50,7 +65,7 @@ impl Limits {
 
     /// Runs one search within the limits. Returns its result and how long it took. `on_progress` is
     /// called with the number of states so far.
-    pub(crate) fn run<T>(
+    pub fn run<T>(
         &self,
         on_progress: &(dyn Fn(usize) + Sync),
         search: impl FnOnce(&Control<'_>) -> T,

@@ -20,14 +20,14 @@ pub(crate) fn read(path: &Path) -> Result<Trace, Failure> {
 }
 
 /// The name of a trace file, without the extension.
-pub(crate) fn trace_name(name: &str) -> String {
+pub fn trace_name(name: &str) -> String {
     // Artifact stores and some file systems refuse these.
     let is_unsafe = |letter: char| letter.is_control() || "/\\ \":<>|*?".contains(letter);
     name.replace(',', "").replace(is_unsafe, "-")
 }
 
 /// Writes a trace and its diagram.
-pub(crate) fn write_trace(folder: &Path, name: &str, trace: &Trace) -> Result<(), Failure> {
+pub fn write_trace(folder: &Path, name: &str, trace: &Trace) -> Result<(), Failure> {
     let name = trace_name(name);
     let path = folder.join(name.clone() + ".trace");
     write(&path, &trace.to_string())?;

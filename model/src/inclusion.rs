@@ -4,17 +4,15 @@
 //! within the states of an exhaustive search. The share of these states that the runs visit shows
 //! how good a sample the simulator is.
 
-use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use leasehold_protocol::Ticks;
-use leasehold_world::{Scope, ScopeError, Step, Trace, World, with_size};
+use leasehold_world::{Scope, Step, Trace, World, with_size};
 
 use crate::bfs::{self, Until};
 use crate::case::CaseError;
 use crate::control::Control;
 use crate::model::{Reduction, TickWorld, WorldModel};
-use crate::scopes::{Small, small};
 
 /// How many of the model checker's states the simulated runs visited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,9 +32,6 @@ pub enum InclusionError {
     /// The checker is not compiled for this number of nodes and clients.
     #[error(transparent)]
     Size(#[from] CaseError),
-    /// The settings are invalid.
-    #[error(transparent)]
-    Scope(#[from] ScopeError),
     /// The search was stopped.
     #[error("the search was stopped before it was complete")]
     Stopped,
@@ -130,47 +125,4 @@ fn mark_visited<const N: usize, const C: usize>(
         visited[number] = true;
     }
     Ok(())
-}
-
-/// The number of runs in each scope of the report.
-const RUNS_PER_SCOPE: u64 = 4_000;
-
-/// Checks every [small scope](small). `simulate` returns the run of a seed in a scope.
-///
-/// # Errors
-/// As for [`check_inclusion`], with the name of the scope.
-pub fn check_small_scopes(
-    simulate: &(dyn Fn(u64, Scope) -> Trace + Sync),
-    control: &Control<'_>,
-) -> Result<Vec<(String, Inclusion)>, (String, InclusionError)> {
-    let check = |Small { name, settings }| match Scope::new(settings) {
-        Ok(scope) => {
-            let run = |seed| simulate(seed, scope.clone());
-            match check_inclusion(&scope, RUNS_PER_SCOPE, &run, control) {
-                Ok(inclusion) => Ok((name, inclusion)),
-                Err(error) => Err((name, error)),
-            }
-        }
-        Err(error) => Err((name, error.into())),
-    };
-    small().into_iter().map(check).collect()
-}
-
-/// Formats the results as a Markdown report.
-pub fn report(results: &[(String, Inclusion)]) -> String {
-    let mut report = "\
-# States visited by the simulator
-
-Each of these small scopes was searched exhaustively, and then simulated. Every simulated state is
-one that the model checker has visited; \"visited\" says how many of them the simulator reaches.
-
-| scope | states of the checker | simulated steps | visited | |
-| --- | ---: | ---: | ---: | ---: |
-"
-    .to_owned();
-    for (name, Inclusion { states, steps, visited }) in results {
-        let percent = *visited as f64 * 100.0 / *states as f64;
-        let _ = writeln!(report, "| {name} | {states} | {steps} | {visited} | {percent:.1} % |");
-    }
-    report
 }

@@ -26,7 +26,8 @@ mod real_time;
 pub mod recent;
 pub mod recheck;
 pub mod scopes;
-pub mod sweeps;
+pub mod sweep_cell;
+pub mod topologies;
 pub mod verdict;
 
 pub use activity::Unseen;

@@ -14,7 +14,7 @@ use crate::plan::{Clocks, Latency, Plan, Workload};
 use crate::record_plan_breaking;
 use crate::rng::Rng;
 use crate::stats::{ReportKind, Stats};
-use crate::threshold::{Rounding, worst_case};
+use crate::worst_case::{Rounding, worst_case};
 
 /// The faults that only make messages late or lost.
 const OF_MESSAGES: [Fault; 4] = [Fault::Delay, Fault::Loss, Fault::Partition, Fault::Freeze];

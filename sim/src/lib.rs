@@ -33,8 +33,8 @@ mod rng;
 mod run_stats;
 pub mod shrink;
 mod stats;
-pub mod threshold;
 mod ticks;
+pub mod worst_case;
 
 pub use campaign::{
     ENOUGH_FOR_RARE, ENOUGH_SEEDS, MergeError, Results, Statistics, campaign, for_each_chunk,

@@ -7,7 +7,7 @@ use crate::fault::{Fault, FaultPlan, Profile};
 use crate::options::{MAX_CLIENTS, MAX_NODES, Options};
 use crate::quantiles::Quantiles;
 use crate::rng::{MILLION, Rng};
-use crate::threshold::{Rounding, worst_case};
+use crate::worst_case::{Rounding, worst_case};
 
 /// All constants of one run. Durations are in microseconds, or in ticks if
 /// [`in_ticks`](Plan::in_ticks) is set.

@@ -13,14 +13,13 @@ use std::time::Duration;
 use leasehold::Retry;
 use leasehold::{AcquireError, Client, Loss, Vote};
 use leasehold_tests::{LONG_TTL, Server, eventually, library_paths, servers, stored, urls};
-use leasehold_validate::libraries::Library;
 
 /// Builds the program that uses go-redsync and returns its command line, or `None` if it cannot be
 /// built.
 fn program() -> Option<&'static [OsString]> {
     static PROGRAM: OnceLock<Option<Vec<OsString>>> = OnceLock::new();
     let build = || {
-        let why = match library_paths(Vec::new()).program(Library::GoRedsync) {
+        let why = match library_paths().go_program("go-redsync") {
             Ok(program) => return Some(program),
             Err(why) => why,
         };

@@ -54,7 +54,7 @@ static RELEASES: [Release; 8] = [
 fn build(commit: &str, abilities: &[&str]) -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(commit);
     fs::create_dir_all(folder.join("src/bin")).unwrap();
-    let _lock = leasehold_validate::libraries::lock_directory(&folder).unwrap();
+    let _lock = leasehold_interop::lock_directory(&folder).unwrap();
     let mut git = Command::new("git");
     git.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
     git.args(["archive", commit, "--output"]).arg(folder.join("release.tar"));

@@ -11,8 +11,10 @@ fn root() -> PathBuf {
 }
 
 /// The folders with crates. That of the library is `src`.
-const FOLDERS: [&str; 10] =
-    ["crates", "src", "model", "sim", "validate", "tools", "cli", "tests", "examples", "benches"];
+const FOLDERS: [&str; 11] = [
+    "crates", "src", "model", "sim", "validate", "tools", "cli", "reports", "tests", "examples",
+    "benches",
+];
 
 /// Returns the Rust files in `folder`, each with its path relative to the workspace and its text.
 fn sources(folder: &str) -> Vec<(String, String)> {
@@ -20,7 +22,7 @@ fn sources(folder: &str) -> Vec<(String, String)> {
         for entry in fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
             // These are no members of the workspace.
-            if path.ends_with("interop") || path.ends_with("node_modules") {
+            if path.ends_with("tests/interop") || path.ends_with("node_modules") {
                 continue;
             }
             if path.is_dir() {
@@ -41,7 +43,7 @@ fn sources(folder: &str) -> Vec<(String, String)> {
 }
 
 /// How many of the [`FOLDERS`] are layers, from the lowest up. The others stand beside them.
-const LAYERS: usize = 7;
+const LAYERS: usize = 8;
 
 #[test]
 fn each_folder_depends_only_on_those_below_it() {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use std::{fs, iter, thread};
 
 use leasehold::{Client, Guard};
-use leasehold_model::sweeps::topologies::{DURABLE, Fault, TOPOLOGIES, Topology};
+use leasehold_model::topologies::{DURABLE, Fault, TOPOLOGIES, Topology};
 use leasehold_test_servers::{Clock, Program, Replica, Server};
 use leasehold_tests::{TIMEOUT, done, eventually, ms};
 

@@ -1,12 +1,11 @@
 //! Helpers that the tests of several packages share: real servers, and the program `leasehold`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "only used by tests")]
 
-use std::ffi::OsString;
 use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use leasehold_validate::libraries::Paths;
+use leasehold_interop::Paths;
 use rustix::process::{Pid, Signal, kill_process};
 
 pub mod command;
@@ -40,12 +39,11 @@ pub fn binary() -> PathBuf {
     path
 }
 
-/// The paths of the programs that use other lock libraries. `ours` is the command line of the
-/// program that uses this library.
-pub fn library_paths(ours: Vec<OsString>) -> Paths {
+/// The paths of the programs that use other lock libraries.
+pub fn library_paths() -> Paths {
     needs_external("other lock libraries");
     let interop = Path::new(env!("CARGO_MANIFEST_DIR")).join("interop");
-    Paths { ours, interop, built: build_directory().join("interop") }
+    Paths { interop, built: build_directory().join("interop") }
 }
 
 /// The directory with the programs of this build, such as `target/debug`.

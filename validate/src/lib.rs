@@ -4,15 +4,14 @@
 //! - [`live`]: tests the library against running servers, without controlling them.
 //! - [`violations`]: breaks one assumption of the lock at a time and shows what goes wrong.
 //! - [`soak`]: runs the library under random faults for a long time.
-//! - [`libraries`]: runs other lock libraries and this one under the same faults.
+//! - [`worker`]: processes that use a lock, and report when they hold it.
 
 mod built_in;
 mod home_made;
-pub mod libraries;
 pub mod live;
 pub mod replay;
 pub mod soak;
 pub mod violations;
-mod worker;
+pub mod worker;
 
 pub use built_in::built_in_traces;

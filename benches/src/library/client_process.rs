@@ -78,7 +78,7 @@ static RUEIDISLOCK: LazyLock<Vec<OsString>> = LazyLock::new(|| go_program("rueid
 
 /// Builds a Go program in `tests/interop` if necessary, and returns its command line.
 fn go_program(name: &str) -> Vec<OsString> {
-    library_paths(Vec::new()).go_program(name).expect("Go, to build this program")
+    library_paths().go_program(name).expect("Go, to build this program")
 }
 
 /// The command line of a client that is a Go program.

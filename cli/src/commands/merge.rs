@@ -17,9 +17,6 @@ pub(crate) fn run(args: &MergeArgs) -> Result<ExitStatus, Failure> {
                 refuse("results of `check` have no seeds; leave --seeds out")
             }
             Kind::Check => check::merge(args, &parts, tests),
-            _ if args.write.is_some() => {
-                refuse("--write is for results of `check`; use --save for failing seeds")
-            }
             kind @ (Kind::Sim | Kind::SimFile | Kind::SimClient) => {
                 sim::merge(kind, args, &parts, tests)
             }

@@ -11,14 +11,13 @@ use leasehold_world::{LockFailure, counted};
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure};
 use crate::layout::bar;
-use crate::output::{check_folder, write};
 use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 use crate::servers::worker::{WorkerKind, worker_command};
 
 /// Options of `leasehold soak`.
 #[derive(clap::Args, Debug)]
-pub(crate) struct SoakArgs {
+pub struct SoakArgs {
     /// Duration of the test: 30s, 10m
     #[arg(long = "for", value_name = "TIME", default_value = "2m",
         value_parser = positive_duration)]
@@ -34,9 +33,6 @@ pub(crate) struct SoakArgs {
     /// lock. The command must detect that and exit with 1
     #[arg(long)]
     fast_clocks: bool,
-    /// Write the report to DIR, or to `reports`
-    #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports")]
-    write: Option<PathBuf>,
     /// Save recordings that do not conform in DIR
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
@@ -47,7 +43,11 @@ pub(crate) struct SoakArgs {
 
 /// Runs the command.
 pub(crate) fn run(args: &SoakArgs) -> Result<ExitStatus, Failure> {
-    args.write.as_deref().map(check_folder).transpose()?;
+    run_soak(args).map(|(status, _)| status)
+}
+
+/// Runs the soak and prints its report. Also returns that as Markdown.
+pub fn run_soak(args: &SoakArgs) -> Result<(ExitStatus, String), Failure> {
     let temporary = tempfile::tempdir();
     let temporary =
         temporary.map_err(|error| Failure::Write { path: std::env::temp_dir(), error })?;
@@ -72,15 +72,13 @@ pub(crate) fn run(args: &SoakArgs) -> Result<ExitStatus, Failure> {
     let result = result?;
     let report = report(args, &result);
     report.print(args.json)?;
-    if let Some(folder) = &args.write {
-        write(&folder.join("soak.md"), &report.markdown())?;
-    }
-    Ok(match () {
+    let status = match () {
         () if !result.is_correct() => ExitStatus::Failed,
         () if !result.complete => ExitStatus::Truncated,
         () if !result.is_meaningful() => ExitStatus::Failed,
         () => ExitStatus::Success,
-    })
+    };
+    Ok((status, report.markdown()))
 }
 
 fn report<'a>(args: &SoakArgs, result: &'a SoakResult) -> Report<&'a SoakResult> {

@@ -37,7 +37,6 @@ pub(super) const ENVIRONMENT: &[(&str, &str)] = &[
         "the server programs that `test`, `validate` and `soak` start, instead of those in `PATH`",
     ),
     ("`LEASEHOLD_RECORD`", "the directory in which clients record themselves for `conform`"),
-    ("`REQUIRE_ALL`", "if 1, `validate --libraries` fails instead of skipping a library"),
     ("`REDIS_URLS`", "set for your command by `test` and `fake`: all servers, separated by commas"),
     ("`REDIS_URL`, `REDIS_HOST`, `REDIS_PORT`", "set by `test` and `fake`: the first server"),
     ("`LEASEHOLD_SEED`", "set by `fake`: the seed of this run"),
@@ -232,7 +231,6 @@ pub(super) const TOPICS: &[Topic] = &[
         examples: &[
             ("Check your lock", "leasehold check lock.toml"),
             ("Check it in CI", "leasehold check lock.toml --junit results.xml"),
-            ("Compare the libraries", "leasehold check --libraries"),
         ],
         notes: &[
             "`check` needs no server and does not run your code. It builds a small model of the \

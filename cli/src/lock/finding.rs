@@ -13,12 +13,13 @@ use crate::layout::{printable, shell_word};
 use crate::report::{Level, Report};
 use crate::trace_file::{trace_name, write_trace};
 
+/// A property that a lock violates.
 #[derive(Debug, Serialize)]
-pub(crate) struct Finding {
+pub struct Finding {
     #[serde(serialize_with = "by_name")]
-    pub(crate) property: Property,
+    pub property: Property,
     #[serde(flatten, serialize_with = "by_ids")]
-    pub(crate) named: Named,
+    pub named: Named,
     pub(crate) severity: Severity,
     origin: Origin,
     /// Whether only abstract rivals are known to cause it, and no real clients.

@@ -14,9 +14,10 @@ use leasehold_model::verdict::{Violation, ensure_simulable};
 use leasehold_sim::{DescribedLock, ShrinkError, shrink_keeping_durations};
 use leasehold_world::{Property, Scope};
 
-use finding::Finding;
+pub use finding::Finding;
 pub(crate) use finding::{by_cause, property_word, same_cause};
-pub(crate) use outcome::{Outcome, pass_word};
+pub use outcome::Outcome;
+pub(crate) use outcome::pass_word;
 pub(crate) use settings::SettingsFile;
 pub(crate) use story::{lanes, story};
 

@@ -17,13 +17,14 @@ use crate::report::{Level, Report, coloured};
 const IGNORING_A_FIELD: [&str; 3] =
     ["contradicting_fields", "margin_not_kept", "retries_not_checked"];
 
+/// What was found for one lock.
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct Outcome {
+pub struct Outcome {
     pub(crate) file: String,
     /// The lock in one line.
     pub(crate) lock: String,
     pub(crate) passed: bool,
-    pub(crate) findings: Vec<Finding>,
+    pub findings: Vec<Finding>,
     /// What is assumed about the work, if the file does not say when it ends.
     pub(super) assumption: Option<Caution>,
     /// What else the verdict does not cover, although it can harm the lock.
@@ -37,8 +38,8 @@ pub(crate) struct Outcome {
     #[serde(skip)]
     pub(super) guesses: Option<String>,
     /// What should have happened and did not, so that the lock was not put to the test.
-    pub(crate) unchecked: Vec<String>,
-    pub(crate) truncated: bool,
+    pub unchecked: Vec<String>,
+    pub truncated: bool,
     /// What the verdict covers.
     pub(crate) scope: Vec<String>,
     /// The part of the scope that an error or a pass shows without --verbose.
@@ -113,11 +114,11 @@ impl Outcome {
         outcome
     }
 
-    pub(crate) fn with(&self, severity: Severity) -> impl Iterator<Item = &Finding> {
+    pub fn with(&self, severity: Severity) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(move |finding| finding.severity == severity)
     }
 
-    pub(crate) fn status(&self) -> ExitStatus {
+    pub fn status(&self) -> ExitStatus {
         match self.status {
             Status::Fails | Status::NotChecked => ExitStatus::Failed,
             Status::Incomplete => ExitStatus::Truncated,
@@ -126,7 +127,7 @@ impl Outcome {
     }
 
     /// The verdict in a word.
-    pub(crate) fn verdict(&self) -> String {
+    pub fn verdict(&self) -> String {
         match self.status {
             Status::Fails => coloured(Level::Error, "FAILS"),
             Status::NotChecked => coloured(Level::Error, "NOT CHECKED"),

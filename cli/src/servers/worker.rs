@@ -8,21 +8,21 @@ use crate::exit::Failure;
 pub(crate) enum WorkerKind {
     /// A process with the tasks of `soak`.
     Soak,
-    /// This library's part of `validate --libraries`.
-    Library,
     /// The lock holder that `validate` pauses.
     Holder,
 }
 
 /// The command line that starts a worker, without the arguments of the worker itself.
 pub(crate) fn worker_command(kind: WorkerKind) -> Result<Vec<OsString>, Failure> {
-    let path = std::env::current_exe();
-    let path =
-        path.map_err(|error| Failure::Read { path: "the path of this program".into(), error })?;
     let kind = match kind {
         WorkerKind::Soak => "soak",
-        WorkerKind::Library => "library",
         WorkerKind::Holder => "holder",
     };
-    Ok(vec![path.into(), "worker".into(), kind.into()])
+    Ok(vec![this_program()?, "worker".into(), kind.into()])
+}
+
+/// The path of the running program.
+pub fn this_program() -> Result<OsString, Failure> {
+    let failed = |error| Failure::Read { path: "the path of this program".into(), error };
+    std::env::current_exe().map(OsString::from).map_err(failed)
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::help::{OUTPUT, RESEARCH};
+use crate::help::OUTPUT;
 use crate::seeds::Seeds;
 
 /// Options of `leasehold merge`.
@@ -17,11 +17,6 @@ pub(crate) struct MergeArgs {
     pub(crate) seeds: Option<Seeds>,
     #[command(flatten)]
     pub(crate) output: Output,
-    /// For `check`: write the tables, failing runs and diagrams to DIR, or to `reports`
-    #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports",
-        conflicts_with_all = ["save", "seeds"])]
-    #[arg(help_heading = RESEARCH)]
-    pub(crate) write: Option<PathBuf>,
 }
 
 /// Options for the output.

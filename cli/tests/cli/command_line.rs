@@ -58,7 +58,6 @@ fn unknown_names_are_refused() {
     refused(&["check", "--transport", "nope"], 2, &["nope", "fifo or pooled"]);
     refused(&["check", "--mutant", "nope"], 2, &["nope", "quorum-less-one"]);
     refused(&["check", "--scope", "nope"], 2, &["nope", "quick, ci or nightly", "slips"]);
-    refused(&["check", "--sweep", "nope"], 2, &["nope"]);
 }
 
 #[test]
@@ -119,18 +118,6 @@ fn the_error_names_a_file_that_cannot_be_written() {
         refused(&arguments, 4, &["cannot write", below]);
     }
     assert_eq!(fs::read_to_string(&file).unwrap(), "content");
-    assert_eq!(entries(folder.path()), [file]);
-}
-
-#[test]
-fn an_unwritable_folder_for_reports_is_an_error() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("file");
-    fs::write(&file, "content").unwrap();
-    let below = file.join("reports");
-    let ended = leasehold(folder.path(), &["check", "--write", below.to_str().unwrap()]);
-    assert_eq!(ended.code, 4, "{ended:?}");
-    assert!(ended.stderr.contains("cannot write"), "{ended:?}");
     assert_eq!(entries(folder.path()), [file]);
 }
 
@@ -203,7 +190,6 @@ fn a_verdict_that_differs_from_the_expected_one_is_reported() {
         other.stdout.lines().filter(|line| line.starts_with("error: ")).collect();
     assert_eq!(errors.len(), 1, "{}", other.stdout);
     assert!(errors[0].contains("hazards/joined/touch/fifo:"), "{errors:?}");
-    // No reports are written without --write.
     assert_eq!(entries(folder.path()), [folder.path().join("expected.json")]);
 }
 
@@ -270,7 +256,7 @@ fn a_stopped_search_is_marked_as_truncated() {
     let folder = tempfile::tempdir().unwrap();
     let two = ["check", "--scope", "combined", "--timeout", "1s"];
     let memory = ["check", "--scope", "reset", "--memory", "0"];
-    for arguments in [&two[..], &memory, &["check", "--sweep", "drift", "--timeout", "1s"]] {
+    for arguments in [&two[..], &memory] {
         let ended = leasehold(folder.path(), arguments);
         assert_eq!(ended.code, 3, "{ended:?}");
         assert!(ended.stdout.contains("TRUNCATED"), "{}", ended.stdout);
@@ -286,18 +272,6 @@ fn a_stopped_search_does_not_call_the_bug_fixed() {
     assert_eq!(ended.code, 3, "{ended:?}");
     let row = ended.stdout.lines().find(|line| line.contains("Leasehold (joined)")).unwrap();
     assert_eq!(row.matches("unknown").count(), 2, "{ended:?}");
-}
-
-/// The partial report has another name, so that it does not replace a complete one.
-#[test]
-#[ignore = "slow"]
-fn the_partial_results_of_a_stopped_search_are_written() {
-    let folder = tempfile::tempdir().unwrap();
-    let ended = leasehold(folder.path(), &["check", "--timeout", "1s", "--write"]);
-    assert_eq!(ended.code, 3, "{ended:?}");
-    assert_eq!(entries(&folder.path().join("reports")).len(), 1);
-    let partial = folder.path().join("reports/verdicts.truncated.md");
-    assert!(fs::read_to_string(partial).unwrap().contains("TRUNCATED"));
 }
 
 #[test]

@@ -1,14 +1,20 @@
 //! `leasehold fake`, used by real clients. Libraries whose tools are missing are skipped, or with
 //! `REQUIRE_ALL=1` an error.
 
+use std::ffi::OsString;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use leasehold_interop::Paths;
 use leasehold_tests::command::{command, leasehold};
 use leasehold_tests::{lengthening, library_paths, signal};
-use leasehold_validate::libraries::Library;
 use serde_json::Value;
+
+/// Builds the program of a library, and returns its command line.
+type Build = fn(&Paths) -> Result<Vec<OsString>, String>;
+const GO_REDSYNC: Build = |paths| paths.go_program("go-redsync");
+const NODE_REDLOCK: Build = |paths| paths.node_redlock_program("workload.js");
 
 /// The digest of the script with which go-redsync renews a lock.
 const GO_REDSYNC_RENEWAL: &str = "d75bb8b5bd13532ddedd17762e772346e39b321e";
@@ -40,8 +46,8 @@ impl Fake {
 
     /// Runs a workload of `tests/interop/README.md`. Returns its events; `None` if the library is
     /// not available.
-    fn run(&self, library: Library, workload: &str, run_ms: u64) -> Option<Vec<Value>> {
-        let program = available(library_paths(Vec::new()).program(library))?;
+    fn run(&self, build: Build, workload: &str, run_ms: u64) -> Option<Vec<Value>> {
+        let program = available(build(&library_paths()))?;
         let (program, words) = program.split_first().unwrap();
         let mut command = Command::new(program);
         command.args(words).args([workload, "lock", "200", "8", &run_ms.to_string(), "7", "plain"]);
@@ -71,7 +77,7 @@ fn go_redsync_reports_a_taken_lock_after_its_own_release() {
     let fault = format!("delay 10ms EVALSHA with={GO_REDSYNC_RENEWAL}");
     lengthening(1_000, |run_ms| {
         let fake = Fake::start(folder.path(), &["--fault", &fault]);
-        let events = fake.run(Library::GoRedsync, "renew", run_ms);
+        let events = fake.run(GO_REDSYNC, "renew", run_ms);
         let (code, report) = fake.end();
         let Some(events) = events else { return true };
         // Nobody else wanted these locks.
@@ -87,7 +93,7 @@ fn go_redsync_reports_a_taken_lock_after_its_own_release() {
 #[test]
 #[ignore = "needs other programs"]
 fn competing_clients_of_other_libraries_exclude_each_other() {
-    for library in [Library::GoRedsync, Library::NodeRedlock] {
+    for library in [GO_REDSYNC, NODE_REDLOCK] {
         lengthening(1_000, |run_ms| {
             let folder = tempfile::tempdir().unwrap();
             let fake = Fake::start(folder.path(), &[]);
@@ -108,7 +114,7 @@ fn competing_clients_of_other_libraries_exclude_each_other() {
 #[test]
 #[ignore = "needs other programs"]
 fn redis_py_works() {
-    let Some(python) = available(library_paths(Vec::new()).redis_py_program("steps.py")) else {
+    let Some(python) = available(library_paths().redis_py_program("steps.py")) else {
         return;
     };
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/internals/fake.md");

@@ -285,7 +285,7 @@ fn what_cannot_run_is_refused() {
 #[test]
 #[ignore = "needs other programs"]
 fn the_bug_of_the_tutorial_fails_and_its_fix_passes() {
-    let program = library_paths(Vec::new()).go_program("go-redsync/tutorial");
+    let program = library_paths().go_program("go-redsync/tutorial");
     let Some(program) = available(program) else { return };
     let program = std::fs::canonicalize(&program[0]).unwrap();
     let folder = tempfile::tempdir().unwrap();

@@ -12,7 +12,7 @@ fn the_help_fits_one_screen_and_the_rest_is_in_help_all() {
     assert!(listed.eq(main) || !cfg!(servers), "{brief}");
     assert!(!brief.contains("shrink") && all.contains("shrink"));
 
-    let has_mutants = |line| files.run(line).stdout.contains("--mutants");
+    let has_mutants = |line| files.run(line).stdout.contains("--mutant");
     assert!(!has_mutants("check --help") && !has_mutants("help check"));
     assert!(has_mutants("check --help-all") && has_mutants("completions bash"));
     assert!(files.run("check -h").stdout.contains("--help-all"));

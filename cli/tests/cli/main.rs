@@ -37,9 +37,6 @@ mod files;
 mod first_release;
 mod help;
 mod input_files;
-mod libraries;
-#[cfg(feature = "servers")]
-mod libraries_counted;
 mod one_result;
 mod output;
 #[cfg(all(feature = "servers", target_os = "linux"))]
@@ -62,7 +59,6 @@ mod run_servers;
 mod screens;
 mod shards;
 mod shrink;
-mod simulator_within_model;
 mod soak;
 mod sources;
 mod status;

@@ -90,7 +90,6 @@ fn a_violation_is_final_and_the_merge_saves_its_trace() {
     assert_ends(&files, "merge 1.json", 1, "\"validity is backed\" must hold");
     let trace = "counterexamples/hazards-joined-touch-fifo-validity-is-backed.trace";
     assert_ends(&files, &format!("replay {trace}"), 1, "held_without_majority");
-    assert_ends(&files, "merge 1.json 2.json 3.json --write", 2, "needs a complete scope");
 }
 
 #[test]
@@ -129,7 +128,7 @@ fn shards_without_work_or_without_an_end_are_refused() {
     assert_ends(&files, "sim --seeds 0..1 --shard 1/2", 2, "is only 1 seed; use at most 1 part");
     assert_ends(&files, "sim --for 1h --shard 1/4", 2, "also give --seeds");
     assert_ends(&files, &format!("{CHECK} --shard 1/99"), 2, "only 5 searches");
-    assert_ends(&files, "check --mutants --shard 1/2", 2, "cannot be used with");
+    assert_ends(&files, "check lock.toml --shard 1/2", 2, "cannot be used with");
 }
 
 #[test]

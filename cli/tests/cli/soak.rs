@@ -54,16 +54,17 @@ fn has_lease(path: &Path) -> bool {
 #[ignore = "slow"]
 fn a_stopped_soak_reports_its_results_and_leaves_no_files() {
     let folder = tempfile::tempdir().unwrap();
-    let mut command = soak(&["--for", "9m", "--write", folder.path().to_str().unwrap()]);
+    let mut command = soak(&["--for", "9m"]);
     command.env("TMPDIR", folder.path());
-    let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+    let child = command.stdout(Stdio::piped()).spawn().unwrap();
     assert!(eventually(|| has_lease(folder.path())));
     signal(child.id(), "INT");
-    assert_eq!(child.wait().unwrap().code(), Some(3));
-    let text = std::fs::read_to_string(folder.path().join("soak.md")).unwrap();
-    assert!(text.contains("TRUNCATED") && text.contains("- **ok**: 0 overlaps"), "{text}");
+    let output = child.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(3));
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.contains("TRUNCATED") && text.contains("ok: 0 overlaps"), "{text}");
     let left: Vec<_> = std::fs::read_dir(folder.path()).unwrap().flatten().collect();
-    assert_eq!(left.len(), 1, "{left:?}");
+    assert!(left.is_empty(), "{left:?}");
 }
 
 #[test]

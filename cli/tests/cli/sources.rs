@@ -15,7 +15,7 @@ fn rust_files(path: PathBuf) -> Vec<PathBuf> {
 fn no_shared_part_imports_a_command() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut shared = rust_files(root.clone());
-    shared.retain(|path| !path.starts_with(root.join("commands")) && *path != root.join("main.rs"));
+    shared.retain(|path| !path.starts_with(root.join("commands")) && *path != root.join("lib.rs"));
     assert!(!shared.is_empty());
     for path in shared {
         let text = fs::read_to_string(&path).unwrap();

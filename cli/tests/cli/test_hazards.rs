@@ -8,10 +8,10 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::Path;
 use std::process::Command;
 
+use leasehold_interop::lock_directory;
 use leasehold_test_servers::Program;
 use leasehold_tests::command::{Ended, leasehold};
 use leasehold_tests::is_installed;
-use leasehold_validate::libraries::lock_directory;
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -197,40 +197,11 @@ fn violations_happen_if_and_only_if_they_are_expected() {
 fn validate(arguments: &[&str]) -> Output {
     let mut command = Command::new(fs::canonicalize(binary()).unwrap());
     let command = command.current_dir(root()).arg("validate").args(arguments);
-    // The report covers both programs.
-    if arguments.contains(&"--write") {
-        command.envs(program_path(Program::Valkey).map(|path| ("VALKEY_SERVER", path)));
-    }
     command.stdin(Stdio::null()).output().unwrap()
 }
 
 fn printed(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).unwrap()
-}
-
-#[test]
-#[ignore = "needs other programs"]
-fn the_committed_report_is_up_to_date() {
-    let folder = tempfile::tempdir().unwrap();
-    let output = validate(&["--write", folder.path().to_str().unwrap()]);
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
-    let written = fs::read_to_string(folder.path().join("validation.md")).unwrap();
-    let committed = fs::read_to_string(root().join("reports/validation.md")).unwrap();
-    let comparable = |text: &str| {
-        // Which servers are installed, and in which versions, depends on the computer.
-        let lines =
-            text.lines().filter(|line| !line.starts_with("Servers: ") && !line.starts_with("- "));
-        lines.map(|line| format!("{line}\n")).collect::<String>()
-    };
-    assert!(written.contains("Servers: redis "), "{written}");
-    assert!(
-        comparable(&written) == comparable(&committed),
-        "the report is outdated, run `leasehold validate --write`:\n{written}"
-    );
-    let printed = printed(&output);
-    let wide =
-        printed.lines().find(|line| line.chars().count() > 100 && !line.starts_with("Written"));
-    assert_eq!(wide, None);
 }
 
 /// In both traces, the work ends while a renewal is on its way, on a pool of connections.
@@ -313,27 +284,6 @@ fn a_missing_server_is_reported_with_the_command_that_installs_it() {
     let wanted = "redis-server is missing; install it: apt-get install redis-server";
     assert!(told.contains(wanted), "{told}");
     assert_eq!(output.status.code(), Some(4));
-}
-
-#[test]
-#[ignore = "needs other programs"]
-fn ctrl_c_keeps_the_results_so_far() {
-    leasehold_tests::lengthening(500, |run_ms| {
-        let folder = tempfile::tempdir().unwrap();
-        let mut command = Command::new(fs::canonicalize(binary()).unwrap());
-        command.current_dir(root()).args(["validate", "--write"]).arg(folder.path());
-        let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
-        leasehold_tests::await_work(child.id());
-        std::thread::sleep(leasehold_tests::ms(run_ms));
-        leasehold_tests::signal(child.id(), "INT");
-        let output = child.wait_with_output().unwrap();
-        assert_eq!(output.status.code(), Some(3), "{output:?}");
-        assert!(printed(&output).contains("TRUNCATED"), "{output:?}");
-        let written = fs::read_to_string(folder.path().join("validation.truncated.md")).unwrap();
-        assert!(written.contains("TRUNCATED"));
-        assert!(!folder.path().join("validation.md").exists());
-        written.contains("| counterexamples/")
-    });
 }
 
 #[test]

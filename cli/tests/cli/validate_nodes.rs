@@ -405,7 +405,7 @@ fn unusable_nodes_and_invalid_arguments_are_refused_before_any_write() {
     assert_says(&validate(&[&url, &other.url()]), 4, "nothing was checked");
     assert_says(&validate(&[&url, &url]), 2, "the same server");
     assert_says(&validate(&[&url, "--timeout", "1m"]), 2, "longer than 10s");
-    assert_says(&validate(&[&url, "--write"]), 2, "cannot be used with");
+    assert_says(&validate(&[&url, "--from", "reports"]), 2, "cannot be used with");
     for bad in [
         format!("127.0.0.1:{port},password={SECRET}"),
         format!("redis://127.0.0.1:{port}?password={SECRET}"),

@@ -200,9 +200,10 @@ impl Group {
 pub struct UnknownScope(String);
 
 /// A scope, or one group of cases.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ScopeName {
     /// The table of lifecycles.
+    #[default]
     Quick,
     /// Larger constants, and every pair of faults.
     Ci,

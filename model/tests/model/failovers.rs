@@ -1,7 +1,7 @@
 //! Planned failovers, and replicas whose clocks are ahead.
 
 use leasehold_model::Control;
-use leasehold_model::sweeps::{Expected, SweepCell};
+use leasehold_model::sweep_cell::{Expected, SweepCell};
 use leasehold_protocol::Ticks;
 use leasehold_world::{Faults, Role, Scope, ScopeError, Settings, Step, World};
 

@@ -12,5 +12,4 @@ mod progress;
 mod reductions;
 mod rivals;
 mod slot_moves;
-mod sweeps;
 mod verdicts;

@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use std::process::Command;
 use std::sync::Mutex;
 
+use leasehold_interop::Paths;
 use leasehold_tests::library_paths;
-use leasehold_validate::libraries::Paths;
 
 type Build = fn(&Paths) -> Result<Vec<OsString>, String>;
 
@@ -18,7 +18,7 @@ impl Program {
     /// Builds the program once for all tests. `None` means that the test is skipped.
     pub(super) fn build(name: &'static str, build: Build) -> Option<Program> {
         static BUILT: Mutex<BTreeMap<&str, Result<Program, String>>> = Mutex::new(BTreeMap::new());
-        let build = || build(&library_paths(Vec::new())).map(Program);
+        let build = || build(&library_paths()).map(Program);
         let program = BUILT.lock().unwrap().entry(name).or_insert_with(build).clone();
         if let Err(why) = &program {
             leasehold_tests::skip(&format!("{name}: {why}"));

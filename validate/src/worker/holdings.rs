@@ -8,7 +8,7 @@ use super::{Event, EventKind};
 
 /// A period in which a task relied on its lock, on the monotonic clock that all processes share.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Holding {
+pub struct Holding {
     worker: usize,
     key: String,
     from_us: i64,
@@ -27,14 +27,14 @@ pub struct Overlap {
 
 /// The result of comparing all holdings of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Comparison {
-    pub(crate) overlaps: Vec<Overlap>,
+pub struct Comparison {
+    pub overlaps: Vec<Overlap>,
     /// The shortest time between two successive holders of one lock.
-    pub(crate) shortest_gap_us: Option<i64>,
+    pub shortest_gap_us: Option<i64>,
 }
 
 /// Extracts the holdings from the events of one worker, which ended at `ended_us`.
-pub(crate) fn holdings(worker: usize, events: &[Event], ended_us: i64) -> Vec<Holding> {
+pub fn holdings(worker: usize, events: &[Event], ended_us: i64) -> Vec<Holding> {
     let mut ended = Vec::new();
     let mut open: BTreeMap<u32, Holding> = BTreeMap::new();
     for event in events {
@@ -62,7 +62,8 @@ pub(crate) fn holdings(worker: usize, events: &[Event], ended_us: i64) -> Vec<Ho
     ended
 }
 
-pub(crate) fn compare(mut holdings: Vec<Holding>) -> Comparison {
+/// Finds the holdings of one key that overlap.
+pub fn compare(mut holdings: Vec<Holding>) -> Comparison {
     holdings.sort_by(|a, b| (&a.key, a.from_us).cmp(&(&b.key, b.from_us)));
     let mut comparison = Comparison::default();
     // The holding with the latest end so far.

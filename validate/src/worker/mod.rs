@@ -2,8 +2,7 @@
 
 mod holdings;
 
-pub use holdings::Overlap;
-pub(crate) use holdings::{Holding, compare, holdings};
+pub use holdings::{Comparison, Holding, Overlap, compare, holdings};
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Command, ExitStatus, Stdio};
@@ -20,30 +19,30 @@ use serde::{Deserialize, Serialize};
 /// An event of a task, which a worker prints as a line of JSON. `tests/interop/README.md` describes the
 /// format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Event {
+pub struct Event {
     /// The time of the event on `CLOCK_MONOTONIC`, in microseconds.
-    pub(crate) at_us: i64,
+    pub at_us: i64,
     /// The number of the task.
-    pub(crate) task: u32,
-    pub(crate) event: EventKind,
+    pub task: u32,
+    pub event: EventKind,
     /// The key; empty if each task always uses the same one.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) key: String,
+    pub key: String,
     /// When the lease ends. Without it, the lease counts as held until the task stops.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) until_us: Option<i64>,
+    pub until_us: Option<i64>,
     /// Whether the library reported that another client holds the lock.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) taken: bool,
+    pub taken: bool,
     /// The error of the library, or the reason why the lock ended.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) error: String,
+    pub error: String,
 }
 
 /// The kinds of events. Their names are part of the format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum EventKind {
+pub enum EventKind {
     /// An attempt to acquire the lock starts.
     Asks,
     /// The attempt has succeeded.
@@ -68,13 +67,13 @@ pub(crate) enum EventKind {
 
 impl Event {
     /// Creates an event with the current time.
-    pub(crate) fn now(task: u32, event: EventKind) -> Event {
+    pub fn now(task: u32, event: EventKind) -> Event {
         let (key, error) = (String::new(), String::new());
         Event { at_us: monotonic_us(), task, event, key, until_us: None, taken: false, error }
     }
 
     /// Prints the event to standard output, as a line of JSON.
-    pub(crate) fn print(&self) {
+    pub fn print(&self) {
         let line = serde_json::to_string(self).unwrap_or_default();
         // This fails if the parent process has closed the pipe; then this worker is about to be
         // killed.
@@ -84,7 +83,7 @@ impl Event {
 
 /// A running worker process, whose output is read in the background.
 #[derive(Debug)]
-pub(crate) struct Worker {
+pub struct Worker {
     process: Process,
     events: JoinHandle<Vec<Event>>,
     stderr: JoinHandle<String>,
@@ -93,7 +92,7 @@ pub(crate) struct Worker {
 
 impl Worker {
     /// Starts a worker. It runs until its standard input is closed or its work is done.
-    pub(crate) fn start(mut command: Command) -> Result<Worker, RigError> {
+    pub fn start(mut command: Command) -> Result<Worker, RigError> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = spawn(command).map_err(RigError::system("starting a worker process"))?;
         let (stdout, stderr) = (process.take_stdout(), process.take_stderr());
@@ -111,22 +110,23 @@ impl Worker {
     }
 
     /// Waits until the worker has reported an event or has ended, for at most [`TIMEOUT`].
-    pub(crate) fn await_first_event(&self) {
+    pub fn await_first_event(&self) {
         // A worker without events shows when it ends.
         let _ = self.first_event.recv_timeout(TIMEOUT);
     }
 
-    pub(crate) fn signal(&self, signal: Signal) -> Result<(), RigError> {
+    /// Sends the worker a signal.
+    pub fn signal(&self, signal: Signal) -> Result<(), RigError> {
         self.process.signal(signal).map_err(RigError::system("sending a signal to a worker"))
     }
 
     /// Tells the worker to end, and does not wait for that.
-    pub(crate) fn ask_to_end(&mut self) {
+    pub fn ask_to_end(&mut self) {
         self.process.close_input();
     }
 
     /// Closes the worker's standard input, waits until it exits, and kills it after `timeout`.
-    pub(crate) fn end(mut self, timeout: Duration) -> Result<WorkerOutput, RigError> {
+    pub fn end(mut self, timeout: Duration) -> Result<WorkerOutput, RigError> {
         let status = self.process.end(timeout).map_err(RigError::system("waiting for a worker"))?;
         let events = self.events.join().unwrap_or_default();
         Ok(WorkerOutput { status, events, stderr: self.stderr.join().unwrap_or_default() })
@@ -135,10 +135,10 @@ impl Worker {
 
 /// The exit status and the complete output of a worker.
 #[derive(Debug)]
-pub(crate) struct WorkerOutput {
-    pub(crate) status: ExitStatus,
-    pub(crate) events: Vec<Event>,
-    pub(crate) stderr: String,
+pub struct WorkerOutput {
+    pub status: ExitStatus,
+    pub events: Vec<Event>,
+    pub stderr: String,
 }
 
 /// Reads all events. If the process was killed, its last line may be incomplete and is skipped.

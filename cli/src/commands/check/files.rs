@@ -10,7 +10,6 @@ use leasehold_world::{LockFailure, counted};
 use serde::Serialize;
 
 use super::CheckArgs;
-use super::search;
 use super::table::constants_of;
 use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure};
@@ -23,10 +22,10 @@ const NEXT_SIM: &str = "Next: `leasehold sim` tests whether the lock works again
 
 /// The verdict on a file, with the searches behind it.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct Checked {
+pub struct Checked {
     #[serde(flatten)]
-    pub(super) outcome: Outcome,
-    pub(super) searches: Vec<Searched>,
+    pub outcome: Outcome,
+    pub searches: Vec<Searched>,
     ticks: Option<TickMapping>,
 }
 
@@ -42,7 +41,7 @@ pub(super) fn run(
                 .map_err(|error| Failure::Lock { path: path.into(), error })?;
         }
     }
-    let limits = search::limits(args);
+    let limits = args.limits();
     let mut prefixes = BTreeSet::new();
     let mut results = Vec::new();
     // The verdicts are printed even if their traces cannot be saved.
@@ -56,7 +55,7 @@ pub(super) fn run(
         if matches!(file, LockFile::Description(_)) {
             checked.outcome.findings.iter_mut().for_each(|finding| finding.set_description(path));
         }
-        let folder = args.save.as_deref().or(args.write.as_deref());
+        let folder = args.save.as_deref();
         saved = saved.and(checked.outcome.save(folder, &new_prefix(path, &mut prefixes)));
         tests.extend(checked.outcome.test_cases());
         results.push(checked);
@@ -91,11 +90,7 @@ fn new_prefix(path: &Path, taken: &mut BTreeSet<String>) -> String {
 }
 
 /// Runs all searches of a description.
-pub(super) fn check(
-    description: &Description,
-    limits: &Limits,
-    quiet: bool,
-) -> Result<Checked, Failure> {
+fn check(description: &Description, limits: &Limits, quiet: bool) -> Result<Checked, Failure> {
     let mut found = verdict::check(description, &LimitedSearcher::new(limits, quiet))?;
     found.add_known_errors(description);
     let mut outcome = Outcome::of_description(&found, description);
@@ -115,7 +110,7 @@ pub(super) fn check(
 }
 
 /// Checks a description that this program has written.
-pub(super) fn check_built_in(text: &str, limits: &Limits, quiet: bool) -> Result<Checked, Failure> {
+pub fn check_built_in(text: &str, limits: &Limits, quiet: bool) -> Result<Checked, Failure> {
     let description =
         text.parse().map_err(|error| Failure::Lock { path: "built-in".into(), error })?;
     check(&description, limits, quiet)

@@ -4,12 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use leasehold_model::scopes::{Case, Group, Overrides, ScopeName};
-use leasehold_model::sweeps::SweepKind;
 use leasehold_protocol::{Extend, Mutant, Span, Transport};
 use leasehold_world::Lifecycle;
 
-use self::sweep::parse_sweep;
-use self::verdict::Verdict;
 use crate::ci;
 use crate::duration::parse_duration;
 use crate::exit::{ExitStatus, Failure};
@@ -17,31 +14,32 @@ use crate::help::{OUTPUT, RESEARCH};
 use crate::layout::printable;
 use crate::lock::LockFile;
 use crate::output::check_folder;
+use crate::search::Limits;
 use crate::seeds::lifecycle_help;
 use crate::shard::Shard;
 
+mod counterexamples;
 mod expected;
 mod files;
 mod groups;
-mod libraries;
 mod mismatches;
-mod mutants;
 mod overview;
-mod reports;
 mod results;
 mod search;
-mod sweep;
 mod table;
 mod tables;
 mod verdict;
 
+pub use counterexamples::save_counterexamples;
+pub use files::{Checked, check_built_in};
+pub use results::Results;
 pub(crate) use results::merge;
+pub use tables::search_scope;
+pub use verdict::Verdict;
 
 /// The options that choose among the built-in searches.
-const BUILT_IN: [&str; 12] = [
+const BUILT_IN: [&str; 10] = [
     "scope",
-    "mutants",
-    "sweep",
     "settings",
     "lifecycle",
     "extend",
@@ -54,15 +52,12 @@ const BUILT_IN: [&str; 12] = [
 ];
 
 /// Options of `leasehold check`.
-#[derive(clap::Args, Debug)]
+#[derive(clap::Args, Debug, Default)]
 pub(crate) struct CheckArgs {
     /// Descriptions of your locks, as `leasehold init` writes them. Without any, built-in examples
     /// are checked
     #[arg(value_name = "FILE", conflicts_with_all = BUILT_IN)]
     files: Vec<PathBuf>,
-    /// Check every library that a description can name, instead of a FILE
-    #[arg(long, conflicts_with_all = BUILT_IN, conflicts_with_all = ["files", "save"])]
-    libraries: bool,
     /// Stop after this time, such as 30s or 10m. The result is then marked TRUNCATED
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     timeout: Option<Duration>,
@@ -75,8 +70,7 @@ pub(crate) struct CheckArgs {
     verbose: bool,
     /// Save the steps and diagrams of failures and warnings in DIR [default: only those of
     /// failures, in `counterexamples`]
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["write", "mutants", "sweep"])]
-    #[arg(help_heading = OUTPUT)]
+    #[arg(long, value_name = "DIR", help_heading = OUTPUT)]
     save: Option<PathBuf>,
     /// Also write the results to FILE as JUnit XML
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
@@ -88,22 +82,10 @@ pub(crate) struct CheckArgs {
     #[arg(help_heading = crate::help::LIBRARY)]
     scope: ScopeName,
     /// Search one configuration, given as JSON in FILE, instead of a scope
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["scope", "mutants", "sweep",
-        "lifecycle", "extend", "transport", "clients", "nodes", "ttl", "mutant", "expected"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["scope", "lifecycle", "extend",
+        "transport", "clients", "nodes", "ttl", "mutant", "expected"])]
     #[arg(help_heading = RESEARCH)]
     settings: Option<PathBuf>,
-    /// Vary one setting and show where locks begin to fail: drift, restart or timeout. `topologies`
-    /// shows which sets of servers are safe for a lock
-    #[arg(long, value_name = "SWEEP", value_parser = parse_sweep, conflicts_with_all = ["scope",
-        "mutants", "lifecycle", "extend", "transport", "clients", "nodes", "ttl", "mutant",
-        "expected", "case_timeout", "memory"])]
-    #[arg(help_heading = RESEARCH)]
-    sweep: Option<SweepKind>,
-    /// Plant bugs in the lock, one at a time, and check that `check` and `sim` find each
-    #[arg(long, conflicts_with_all = ["scope", "lifecycle", "extend", "transport", "clients",
-        "nodes", "ttl", "mutant", "expected"])]
-    #[arg(help_heading = RESEARCH)]
-    mutants: bool,
     #[arg(long, help = lifecycle_help("Search only clients that stop renewing in this way"))]
     #[arg(help_heading = RESEARCH)]
     lifecycle: Option<Lifecycle>,
@@ -134,17 +116,12 @@ pub(crate) struct CheckArgs {
     case_timeout: Option<Duration>,
     /// Run only part I of N of the scope's searches, from 1/N to N/N. `leasehold merge` joins the
     /// outputs of --json
-    #[arg(long, value_name = "I/N", conflicts_with_all = ["files", "libraries", "mutants", "sweep",
-        "settings", "write"])]
+    #[arg(long, value_name = "I/N", conflicts_with_all = ["files", "settings"])]
     #[arg(help_heading = RESEARCH)]
     shard: Option<Shard>,
     /// Compare the results with those in FILE instead of the built-in ones
     #[arg(long, value_name = "FILE", help_heading = RESEARCH)]
     expected: Option<PathBuf>,
-    /// Write the tables, failing runs and diagrams to DIR, or to `reports`
-    #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports")]
-    #[arg(help_heading = RESEARCH)]
-    write: Option<PathBuf>,
 }
 
 fn scope_help() -> String {
@@ -156,6 +133,10 @@ fn scope_help() -> String {
 }
 
 impl CheckArgs {
+    fn limits(&self) -> Limits {
+        Limits::new(self.timeout, self.case_timeout, self.memory)
+    }
+
     fn overrides(&self) -> Overrides {
         Overrides { nodes: self.nodes, ttl: self.ttl, mutant: self.mutant }
     }
@@ -208,10 +189,14 @@ impl CheckArgs {
             || self.changes_constants()
     }
 
-    /// Whether a complete scope is searched without changes, or one from a file. Only then are reports
-    /// written.
-    fn is_complete(&self) -> bool {
-        self.settings.is_some() || !self.is_narrowed() && !matches!(self.scope, ScopeName::Only(_))
+    /// Whether `quick`, `ci` or `nightly` is searched completely and without changes.
+    fn is_whole_scope(&self) -> bool {
+        !self.is_narrowed() && !matches!(self.scope, ScopeName::Only(_))
+    }
+
+    /// Whether the searches are those of `check` without options.
+    fn is_bare(&self) -> bool {
+        self.scope == ScopeName::Quick && !self.is_narrowed()
     }
 
     /// The cases to search.
@@ -236,16 +221,6 @@ impl CheckArgs {
 /// Runs the command.
 pub(crate) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
     ci::publishing("leasehold check", args.junit.as_deref(), args.json, |tests| {
-        if args.mutants {
-            return mutants::run(args);
-        }
-        if args.libraries {
-            return libraries::run(args);
-        }
-        if let Some(kind) = args.sweep {
-            let CheckArgs { timeout, ref write, json, .. } = *args;
-            return sweep::run(kind, &sweep::Options { timeout, write: write.as_deref(), json });
-        }
         args.save.as_deref().map(check_folder).transpose()?;
         let paths = args.files.iter().chain(&args.settings);
         let files = paths

@@ -1,40 +1,39 @@
 //! The verdicts on built-in cases: their report, their files, and their sum over shards.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use leasehold_model::scopes::{Case, ScopeName};
 use leasehold_world::Lifecycle;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::table;
+use super::counterexamples::save_counterexamples;
 use super::verdict::Verdict;
-use super::{mismatches, reports};
+use super::{mismatches, table};
 use crate::ci::{TestCase, TestResult};
 use crate::exit::{ExitStatus, Failure, print_line};
 use crate::lock;
-use crate::output::check_folder;
 use crate::report::{Level, Report};
 use crate::shard::Stamp;
 use crate::shard::args::MergeArgs;
-use crate::shard::parts::Parts;
+use crate::shard::parts::{Kind, Parts};
 
 /// The results of `check` without a description.
-pub(super) struct Results {
+pub struct Results {
     pub(super) stamp: Stamp,
     /// `None` for `--settings`.
-    pub(super) scope: Option<ScopeName>,
+    pub scope: Option<ScopeName>,
     /// Whether no option leaves out or changes searches of the scope.
-    pub(super) is_whole_scope: bool,
+    pub is_whole_scope: bool,
     pub(super) cases: Vec<Case>,
-    pub(super) verdicts: Vec<Verdict>,
+    pub verdicts: Vec<Verdict>,
     pub(super) mismatches: Vec<String>,
     /// The overview of a bare `check`.
     pub(super) lifecycles: Value,
 }
 
-const MUTANT_REMEDY: &str = "`leasehold check --mutants`, which has a scope for each";
+const MUTANT_REMEDY: &str = "the scope that reports/mutants.md names for it";
 
 /// What a merge reads of a shard.
 #[derive(Deserialize)]
@@ -53,8 +52,13 @@ impl Results {
         ExitStatus::of(self.mismatches.is_empty(), self.stamp.truncated)
     }
 
-    /// The same, but a mutant that no search has noticed is an error.
-    pub(super) fn exit_status(&self) -> Result<ExitStatus, Failure> {
+    /// Whether a search was stopped, or a shard is missing.
+    pub fn is_truncated(&self) -> bool {
+        self.stamp.truncated
+    }
+
+    /// Like `status`, but a mutant that no search has noticed is an error.
+    pub fn exit_status(&self) -> Result<ExitStatus, Failure> {
         match self.unnoticed_mutant() {
             Some(mutant) => Err(Failure::unnoticed(mutant, MUTANT_REMEDY)),
             None => Ok(self.status()),
@@ -79,7 +83,7 @@ impl Results {
     }
 
     /// The tables, without the final verdict.
-    pub(super) fn tables(&self) -> Report<Value> {
+    pub fn tables(&self) -> Report<Value> {
         let Results { stamp, scope, cases, verdicts, mismatches, lifecycles, .. } = self;
         let mut data = json!(stamp);
         data["verdicts"] = json!(verdicts);
@@ -101,7 +105,7 @@ impl Results {
     }
 
     /// Ends a report with the mismatches, or else with `success`.
-    pub(super) fn conclude(&self, report: &mut Report<Value>, success: &str) {
+    pub fn conclude(&self, report: &mut Report<Value>, success: &str) {
         self.mismatches.iter().for_each(|mismatch| report.finding(Level::Error, mismatch, ""));
         self.stamp.add_to(report);
         if self.status() == ExitStatus::Success && self.unnoticed_mutant().is_none() {
@@ -109,26 +113,10 @@ impl Results {
         }
     }
 
-    /// Writes the report and its counterexamples, and says where.
-    pub(super) fn write(
-        &self,
-        mut report: Report<Value>,
-        folder: &Path,
-    ) -> Result<String, Failure> {
-        table::add_explanations(&mut report, &self.verdicts);
-        reports::write_all(
-            self.scope,
-            folder,
-            &report.markdown(),
-            &self.verdicts,
-            self.stamp.truncated,
-        )
-    }
-
     /// Saves the traces of forbidden violations; if the user names a folder, those of all.
     pub(super) fn save(&self, folder: Option<&Path>) -> Result<Option<String>, Failure> {
         let wanted = self.verdicts.iter().filter(|verdict| verdict.must_hold || folder.is_some());
-        reports::save(folder.unwrap_or(Path::new(lock::DEFAULT_FOLDER)), wanted)
+        save_counterexamples(folder.unwrap_or(Path::new(lock::DEFAULT_FOLDER)), wanted)
     }
 
     /// What is not as expected about one search.
@@ -149,6 +137,18 @@ impl Results {
             let (suite, name) = ("leasehold check".to_owned(), verdict.case.clone());
             TestCase { suite, name, result, message, ..TestCase::default() }
         })
+    }
+
+    /// Joins the outputs of `check --shard --json`.
+    pub fn of_shard_files(files: &[PathBuf]) -> Result<Results, Failure> {
+        let parts = Parts::read(files)?;
+        if parts.files[0].kind != Kind::Check {
+            return Err(Failure::Input {
+                path: parts.files[0].path.clone(),
+                reason: "these are results of `sim`; name those of `check --shard`".to_owned(),
+            });
+        }
+        Results::of_shards(&parts)
     }
 
     /// Puts the verdicts of shards back into the order of their scope.
@@ -207,18 +207,11 @@ pub(crate) fn merge(
     tests: &mut Vec<TestCase>,
 ) -> Result<ExitStatus, Failure> {
     let results = Results::of_shards(parts)?;
-    if let Some(folder) = &args.write {
-        reports::check_whole(results.is_whole_scope)?;
-        check_folder(folder)?;
-    }
     tests.extend(results.test_cases());
     let mut report = results.tables();
     results.conclude(&mut report, "as expected");
     report.print(args.output.json)?;
-    let note = match &args.write {
-        Some(folder) => Some(results.write(report, folder)?),
-        None => results.save(args.output.save.as_deref())?,
-    };
+    let note = results.save(args.output.save.as_deref())?;
     note.filter(|_| !args.output.json).into_iter().for_each(print_line);
     results.exit_status()
 }

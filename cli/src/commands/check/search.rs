@@ -10,23 +10,8 @@ use leasehold_world::{Property, Scope};
 use super::verdict::{BrokenProperty, Verdict};
 use super::{CheckArgs, unsearched};
 use crate::exit::Failure;
-use crate::progress::{now, stop_on_signal, work_bar};
+use crate::progress::{now, work_bar};
 use crate::search::Limits;
-
-/// The limits that the options set.
-pub(super) fn limits(args: &CheckArgs) -> Limits {
-    let usual = Limits::until(stop_on_signal());
-    Limits {
-        deadline: args.timeout.map(|timeout| now() + timeout),
-        case_timeout: args.case_timeout,
-        memory_bytes: args.memory.map_or(usual.memory_bytes, |gib| gib.saturating_mul(1 << 30)),
-        cross_check_up_to: match args.scope {
-            ScopeName::Quick => usual.cross_check_up_to,
-            ScopeName::Ci | ScopeName::Nightly | ScopeName::Only(_) => 600_000,
-        },
-        ..usual
-    }
-}
 
 pub(super) fn search_all(
     args: &CheckArgs,

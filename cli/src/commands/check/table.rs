@@ -1,7 +1,7 @@
 //! The verdict tables of `leasehold check`.
 
 use leasehold_model::scopes::{Case, Group, ScopeName};
-use leasehold_world::{Faults, Property, PropertySet, Settings, counted};
+use leasehold_world::{Faults, Settings, counted};
 use serde::Serialize;
 
 use super::verdict::{BrokenProperty, Verdict};
@@ -180,27 +180,4 @@ fn faults_of(mut faults: Faults) -> String {
         allowed.map(|(name, budget)| format!("{} {name}", limit(*budget))).collect();
     let allowed = if allowed.is_empty() { "none".to_owned() } else { allowed.join(", ") };
     format!("faults: {allowed}; any message may be late or lost")
-}
-
-/// Adds the section that only the written report has: the meaning of the properties.
-pub(crate) fn add_explanations<T: Serialize>(report: &mut Report<T>, verdicts: &[Verdict]) {
-    let of_built_in_scopes = PropertySet::ALL
-        .without(PropertySet::PROGRESS)
-        .filter(|it| *it != Property::NoAbandonedRenewer);
-    report.heading(2, "Properties");
-    report.table(
-        ["property", "violated if"],
-        of_built_in_scopes.map(|property| [property.name(), property.verdict()]),
-    );
-    let is_any_stopped = verdicts.iter().any(|verdict| verdict.truncated);
-    let not_stopped = if is_any_stopped { " that was not stopped" } else { "" };
-    report.text(
-        format!(
-            "Every search{not_stopped} covers all reachable states of its scope, unless two of them \
-             have the same 64-bit fingerprint; with n states, the probability of that is n²/2⁶⁴. Any \
-             message may be lost or delayed for any time. Every other fault occurs at most as often as \
-             stated. The lifecycles `detached`, `sleep` and `double_check` neither report a lost lease \
-             nor limit the time of a release, so these two properties are not checked for them."
-        ),
-    );
 }

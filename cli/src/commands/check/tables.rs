@@ -8,40 +8,37 @@ use leasehold_world::counted;
 use super::expected;
 use super::overview::{ISSUE_158, NEXT, Overview};
 use super::results::Results;
-use super::search::{self, search_all};
+use super::search::search_all;
 use super::verdict::Verdict;
-use super::{CheckArgs, groups, mismatches, reports};
+use super::{CheckArgs, groups, mismatches};
 use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure, print_line};
 use crate::lock::SettingsFile;
-use crate::output::check_folder;
 use crate::report::{Level, Report};
+use crate::search::Limits;
 use crate::shard::Stamp;
 
 /// The most mismatches that a bare `check` prints.
 const MOST_MISMATCHES: usize = 5;
 
-/// Runs the command.
-pub(super) fn run(
+/// Searches a whole scope, as `check --scope` does. For `quick`, it prints the overview meanwhile.
+pub fn search_scope(scope: ScopeName, limits: Limits) -> Result<Results, Failure> {
+    let args = CheckArgs { scope, ..CheckArgs::default() };
+    search(&args, limits, &args.cases()?, None)
+}
+
+fn search(
     args: &CheckArgs,
+    mut limits: Limits,
     cases: &[Case],
     file: Option<&SettingsFile>,
-    tests: &mut Vec<TestCase>,
-) -> Result<ExitStatus, Failure> {
+) -> Result<Results, Failure> {
     let expectations = expected::read(args.expected.as_deref())?;
-    if let Some(folder) = &args.write {
-        reports::check_whole(args.is_complete())?;
-        check_folder(&folder.join("counterexamples"))?;
+    if args.scope != ScopeName::Quick {
+        limits.cross_check_up_to = 600_000;
     }
-    let say = |text: &str| {
-        if !args.json {
-            print_line(text);
-        }
-    };
-    let limits = search::limits(args);
     let scope = file.is_none().then_some(args.scope);
-    let is_bare = scope == Some(ScopeName::Quick) && !args.is_narrowed();
-    let has_overview = is_bare && args.shard.is_none_or(|shard| shard.index == 1);
+    let has_overview = args.is_bare() && args.shard.is_none_or(|shard| shard.index == 1);
     let overview =
         if has_overview { Overview::search(&limits, args.json)? } else { Overview::default() };
 
@@ -54,13 +51,28 @@ pub(super) fn run(
     let results = Results {
         stamp: Stamp::new(args.shard, args.campaign(), truncated),
         scope,
-        is_whole_scope: args.is_complete(),
+        is_whole_scope: args.is_whole_scope(),
         cases: cases.to_vec(),
         verdicts,
         mismatches,
         lifecycles: serde_json::json!(overview),
-    }
-    .finish();
+    };
+    Ok(results.finish())
+}
+
+/// Runs the command.
+pub(super) fn run(
+    args: &CheckArgs,
+    cases: &[Case],
+    file: Option<&SettingsFile>,
+    tests: &mut Vec<TestCase>,
+) -> Result<ExitStatus, Failure> {
+    let say = |text: &str| {
+        if !args.json {
+            print_line(text);
+        }
+    };
+    let results = search(args, args.limits(), cases, file)?;
     tests.extend(results.test_cases());
 
     let Results { verdicts, mismatches, .. } = &results;
@@ -83,18 +95,16 @@ pub(super) fn run(
     );
     if args.verbose || args.json || args.asks_for_single_searches() {
         report.print(args.json)?;
-    } else if is_bare && args.shard.is_none() {
-        summary(verdicts, mismatches, truncated).print(false)?;
+    } else if args.is_bare() && args.shard.is_none() {
+        summary(verdicts, mismatches, results.is_truncated()).print(false)?;
     } else {
         groups::report(&results).print(false)?;
     }
 
-    if let Some(folder) = &args.write {
-        say(&results.write(report, folder)?);
-    } else if args.mutant.is_none() && args.shard.is_none() || args.save.is_some() {
+    if args.mutant.is_none() && args.shard.is_none() || args.save.is_some() {
         results.save(args.save.as_deref())?.iter().for_each(|text| say(text));
     }
-    if is_bare && args.shard.is_none() {
+    if args.is_bare() && args.shard.is_none() {
         say(&ISSUE_158.hint());
         say(NEXT);
     }

@@ -29,8 +29,9 @@ impl BrokenProperty {
     }
 }
 
+/// What the search of one case has found.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Verdict {
+pub struct Verdict {
     /// The name of the case, as in `expected.json`.
     pub(crate) case: String,
     /// Number of distinct states.
@@ -48,9 +49,9 @@ pub(crate) struct Verdict {
     #[serde(skip)]
     pub(crate) unseen: leasehold_model::Unseen,
     /// Whether the search was stopped before its end.
-    pub(crate) truncated: bool,
+    pub truncated: bool,
     pub(crate) seconds: f64,
     /// Whether every property must hold in this case.
-    pub(crate) must_hold: bool,
+    pub must_hold: bool,
     pub(crate) settings: leasehold_world::Settings,
 }

@@ -1,7 +1,7 @@
 //! Finds the row of `reports/topologies.md` that describes the servers, and the faults that they do
 //! not survive. Those are more than in the row if the servers violate one of its premises.
 
-use leasehold_model::sweeps::topologies::{
+use leasehold_model::topologies::{
     ALWAYS, EVERYSEC, FIVE, PRIMARY, PRIMARY_ALL, PRIMARY_SOME, THREE, THREE_PRIMARIES,
     THREE_PRIMARIES_ALL, WITHOUT_AOF,
 };

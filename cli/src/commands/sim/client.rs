@@ -71,10 +71,7 @@ pub(super) fn print_and_save(
         && stamped.status() == ExitStatus::Success
         && stamped.stamp.is_whole()
     {
-        return Err(Failure::unnoticed(
-            mutant.name(),
-            "more seeds, or `leasehold check --mutants`",
-        ));
+        return Err(Failure::unnoticed(mutant.name(), "more seeds"));
     }
     Ok(stamped.status())
 }

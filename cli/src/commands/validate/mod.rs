@@ -2,7 +2,6 @@
 //! an assumption of the lock is violated. With `--node`, it tests servers that are already running.
 
 mod files;
-mod libraries;
 mod nodes;
 mod suite;
 
@@ -15,13 +14,13 @@ use leasehold_validate::replay::{Replayer, ServerReplay, breaks_a_script};
 use leasehold_world::{Named, Property, Trace, counted, failure_of};
 use serde::Serialize;
 
+pub use self::suite::Validation;
 use super::replay::Wanted;
 use crate::ci::{TestCase, publishing};
 use crate::duration::positive_duration;
-use crate::exit::{ExitStatus, Failure, print_line, print_warning};
+use crate::exit::{ExitStatus, Failure, print_warning};
 use crate::help::RESEARCH;
 use crate::lock::lanes;
-use crate::output::{check_folder, write};
 use crate::playback::timeline::{settings, time, time_unit};
 use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
@@ -30,8 +29,7 @@ use crate::servers::connection::ConnectionArgs;
 const COMMAND: &str = "leasehold validate";
 
 /// The options for servers that the command starts itself.
-const NOT_WITH_NODES: [&str; 7] =
-    ["server", "from", "write", "libraries", "trial", "interop", "built"];
+const NOT_WITH_NODES: [&str; 2] = ["server", "from"];
 
 /// Options of `leasehold validate`.
 #[derive(clap::Args, Debug)]
@@ -83,24 +81,6 @@ pub(crate) struct ValidateArgs {
     /// The directory `reports` of a checkout, to repeat all traces of that checkout
     #[arg(long, value_name = "DIR", help_heading = RESEARCH)]
     from: Option<PathBuf>,
-    /// Write the report to DIR, or to `reports`
-    #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports",
-        conflicts_with = "traces")]
-    #[arg(help_heading = RESEARCH)]
-    write: Option<PathBuf>,
-    /// Run this library and other lock libraries under the same faults, instead of repeating runs
-    #[arg(long, conflicts_with_all = ["traces", "server"], help_heading = RESEARCH)]
-    libraries: bool,
-    /// With --libraries: the duration of each trial
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = positive_duration)]
-    #[arg(help_heading = RESEARCH)]
-    trial: Duration,
-    /// With --libraries: the directory with the programs that use the other libraries
-    #[arg(long, value_name = "DIR", default_value = "tests/interop", help_heading = RESEARCH)]
-    interop: PathBuf,
-    /// With --libraries: the directory in which these programs are built
-    #[arg(long, value_name = "DIR", default_value = "target/interop", help_heading = RESEARCH)]
-    built: PathBuf,
 }
 
 fn parse_program(name: &str) -> Result<Program, &'static str> {
@@ -129,9 +109,6 @@ fn validate(args: &ValidateArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus
                 .to_owned(),
         ));
     }
-    if args.libraries {
-        return libraries::run(args);
-    }
     if !args.nodes.is_empty() {
         return nodes::run(args);
     }
@@ -146,17 +123,22 @@ fn validate(args: &ValidateArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus
     if args.traces.is_empty() { run_suite(args, &stop) } else { replay(args, &stop, tests) }
 }
 
+/// Does what `validate --from FOLDER` does, and prints its summary.
+pub fn validate_checkout(reports: &Path) -> Result<Validation, Failure> {
+    let options = suite::Options { server: None, from: Some(reports), quiet: false };
+    let validation = suite::run(&options, &stop_on_signal())?;
+    suite::summary(&validation).print(false)?;
+    Ok(validation)
+}
+
 /// Replays all known traces, and runs the schedules that violate an assumption.
 fn run_suite(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure> {
-    if let Some(folder) = &args.write {
-        check_folder(folder)?;
-    }
-    let validation = suite::run(args, stop)?;
-    let shown = if args.verbose { suite::report } else { suite::summary };
-    shown(&validation).print(args.json)?;
-    let name = if validation.truncated { "validation.truncated.md" } else { "validation.md" };
-    write_report(args, name, &suite::report(&validation))?;
-    let status = ExitStatus::of(validation.is_as_expected(), validation.truncated);
+    let from = args.from.as_deref();
+    let options = suite::Options { server: args.server, from, quiet: args.json };
+    let validation = suite::run(&options, stop)?;
+    let shown = if args.verbose { validation.report() } else { suite::summary(&validation) };
+    shown.print(args.json)?;
+    let status = validation.status();
     if !args.json {
         let mut verdict = Report::new(());
         let text = match status {
@@ -170,21 +152,6 @@ fn run_suite(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failu
         verdict.print(false)?;
     }
     Ok(status)
-}
-
-/// Writes a report if --write is given.
-fn write_report<T: Serialize>(
-    args: &ValidateArgs,
-    name: &str,
-    report: &Report<T>,
-) -> Result<(), Failure> {
-    let Some(folder) = &args.write else { return Ok(()) };
-    let path = folder.join(name);
-    write(&path, &report.markdown())?;
-    if !args.json {
-        print_line(format!("Written: {}", path.display()));
-    }
-    Ok(())
 }
 
 #[derive(Serialize)]

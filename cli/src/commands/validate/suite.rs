@@ -12,8 +12,8 @@ use leasehold_validate::violations::{CASES, Case, Outcome, Setup};
 use leasehold_world::{Trace, counted};
 use serde::Serialize;
 
-use super::{ValidateArgs, files};
-use crate::exit::Failure;
+use super::files;
+use crate::exit::{ExitStatus, Failure};
 use crate::progress::progress_bar;
 use crate::report::{Level, Report, coloured};
 use crate::servers::worker::{WorkerKind, worker_command};
@@ -24,15 +24,26 @@ const DIRECTORIES: [&str; 4] = ["counterexamples", "mutants", "seeds", "../tests
 /// The most schedules, and the most traces, that the screen of a failure names.
 const MOST_UNEXPECTED: usize = 3;
 
+pub(super) struct Options<'a> {
+    /// The only kind of server to start, instead of all that are installed.
+    pub(super) server: Option<Program>,
+    /// The directory `reports` of a checkout.
+    pub(super) from: Option<&'a Path>,
+    /// Whether the progress bar is hidden.
+    pub(super) quiet: bool,
+}
+
+/// How real servers have behaved in all traces and schedules.
 #[derive(Default, Serialize)]
-pub(super) struct Validation {
+pub struct Validation {
     /// The names and versions of the servers.
     servers: Vec<String>,
     /// Whether the traces are those in the program, and not those of a checkout.
     built_in: bool,
     traces: Vec<TraceResult>,
     violations: Vec<CaseResult>,
-    pub(super) truncated: bool,
+    /// Whether it was stopped before its end.
+    pub truncated: bool,
 }
 
 /// The result of one trace on one kind of server.
@@ -59,8 +70,16 @@ struct CaseResult {
 }
 
 impl Validation {
-    pub(super) fn is_as_expected(&self) -> bool {
-        self.traces.iter().all(|it| it.as_expected) && self.violations.iter().all(is_as_expected)
+    /// Whether everything was run, and was as expected.
+    pub fn status(&self) -> ExitStatus {
+        let as_expected = self.traces.iter().all(|it| it.as_expected)
+            && self.violations.iter().all(is_as_expected);
+        ExitStatus::of(as_expected, self.truncated)
+    }
+
+    /// The report with every trace.
+    pub fn report(&self) -> Report<&Validation> {
+        report(self)
     }
 }
 
@@ -69,20 +88,20 @@ fn is_as_expected(result: &CaseResult) -> bool {
 }
 
 /// Runs everything on every kind of server.
-pub(super) fn run(args: &ValidateArgs, stop: &AtomicBool) -> Result<Validation, Failure> {
-    let programs = match args.server {
+pub(super) fn run(options: &Options<'_>, stop: &AtomicBool) -> Result<Validation, Failure> {
+    let programs = match options.server {
         Some(program) => vec![program],
         None if Program::Valkey.path()?.is_some() => vec![Program::Redis, Program::Valkey],
         None => vec![Program::Redis],
     };
     // Read all files first, so that an unreadable one is reported at once.
-    let from = args.from.as_deref().unwrap_or(Path::new("reports"));
+    let from = options.from.unwrap_or(Path::new("reports"));
     let directories = DIRECTORIES.map(|directory| from.join(directory));
-    let built_in = args.from.is_none() && !directories.iter().all(|it| it.is_dir());
+    let built_in = options.from.is_none() && !directories.iter().all(|it| it.is_dir());
     let traces = if built_in { built_in_traces()? } else { files::read_directories(&directories)? };
     let mut validation = Validation { built_in, ..Validation::default() };
     let total = programs.len() * (traces.len() + CASES.len());
-    let bar = progress_bar(total as u64, args.json);
+    let bar = progress_bar(total as u64, options.quiet);
     for program in programs {
         validation.truncated |= !run_on(program, &traces, &mut validation, stop, &bar)?;
     }
@@ -176,8 +195,7 @@ pub(super) fn summary(validation: &Validation) -> Report<&Validation> {
     report
 }
 
-/// The report with every trace.
-pub(super) fn report(validation: &Validation) -> Report<&Validation> {
+fn report(validation: &Validation) -> Report<&Validation> {
     let mut report = Report::new(validation);
     let Validation { servers, built_in, traces, violations, .. } = validation;
     report.heading(1, "Traces and violations on real servers");

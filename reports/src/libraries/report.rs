@@ -1,30 +1,38 @@
-//! `leasehold validate --libraries`: runs this library and other lock libraries under the same
-//! faults.
+//! `libraries.md`: runs all trials, and writes their results.
 
-use leasehold_validate::libraries::{
-    Counts, Library, LibraryComparison, Options, Paths, Trial, Workload, compare_libraries,
-};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use super::{ValidateArgs, write_report};
-use crate::exit::{ExitStatus, Failure};
-use crate::output::check_folder;
-use crate::progress::progress_bar;
-use crate::report::Report;
-use crate::servers::worker::{WorkerKind, worker_command};
+use leasehold_cli::{ExitStatus, Failure, Report, positive_duration, progress_bar, this_program};
+use leasehold_interop::Paths;
+
+use super::{Counts, Library, LibraryComparison, Options, Trial, Workload, compare_libraries};
+use crate::write_report;
 
 /// The seed of all trials: the number of the go-redsync issue with the first workload.
 const SEED: u64 = 158;
 
-pub(super) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
-    if let Some(folder) = &args.write {
-        check_folder(folder)?;
-    }
+#[derive(clap::Args, Debug)]
+pub(crate) struct LibrariesArgs {
+    /// The duration of each trial
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = positive_duration)]
+    trial: Duration,
+    /// The directory with the programs that use the other libraries. One that cannot be built is skipped, unless
+    /// REQUIRE_ALL is 1
+    #[arg(long, value_name = "DIR", default_value = "tests/interop")]
+    interop: PathBuf,
+    /// The directory in which these programs are built
+    #[arg(long, value_name = "DIR", default_value = "target/interop")]
+    built: PathBuf,
+    /// Print JSON instead of text
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) fn run(args: &LibrariesArgs, folder: &Path) -> Result<ExitStatus, Failure> {
     let options = Options {
-        paths: Paths {
-            ours: worker_command(WorkerKind::Library)?,
-            interop: args.interop.clone(),
-            built: args.built.clone(),
-        },
+        ours: vec![this_program()?, "library-worker".into()],
+        paths: Paths { interop: args.interop.clone(), built: args.built.clone() },
         trial_ms: args.trial.as_millis() as u64,
         seed: SEED,
         libraries: Library::ALL.to_vec(),
@@ -34,7 +42,7 @@ pub(super) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
     let steps = options.libraries.iter().map(|library| 1 + library.trials().len() as u64);
     let bar = progress_bar(steps.sum(), args.json);
     let mut started = 0;
-    bar.enable_steady_tick(std::time::Duration::from_millis(200));
+    bar.enable_steady_tick(Duration::from_millis(200));
     let comparison = compare_libraries(&options, &mut |step| {
         bar.set_position(started);
         bar.set_message(step.to_owned());
@@ -44,7 +52,7 @@ pub(super) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
     let comparison = comparison?;
     let report = report(&comparison);
     report.print(args.json)?;
-    write_report(args, "libraries.md", &report)?;
+    write_report(&folder.join("libraries.md"), &report.markdown())?;
     let mut ours = comparison.trials.iter().filter(|trial| trial.library.is_leasehold());
     let is_counted = comparison.trials.iter().all(|trial| trial.blind_spots.is_empty());
     Ok(ExitStatus::of(is_counted && ours.all(is_correct), false))
@@ -67,7 +75,7 @@ fn report(comparison: &LibraryComparison) -> Report<&LibraryComparison> {
         }
     }
     report.text(format!(
-        "Written by `leasehold validate --libraries` of version {}. There are three servers, and a \
+        "Written by `leasehold-reports libraries` of version {}. There are three servers, and a \
          proxy that injects network faults between each program and each server. A trial takes {} s, or twice \
          as long if servers restart. `tests/interop/README.md` describes the workloads.",
 env!("CARGO_PKG_VERSION"), comparison.trial_ms as f64 / 1e3

@@ -2,7 +2,6 @@
 
 use leasehold_model::Control;
 use leasehold_sim::MutantCampaign;
-use serde::Serialize;
 
 /// A mutant that no seed below this one detects has survived.
 pub(super) const MAX_SEEDS: u64 = 10_000;
@@ -10,7 +9,7 @@ pub(super) const MAX_SEEDS: u64 = 10_000;
 /// Number of seeds between two checks of the time limit.
 const BATCH: u64 = 100;
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug)]
 pub(super) struct SeedSearch {
     pub(super) profile: &'static str,
     pub(super) transport: &'static str,

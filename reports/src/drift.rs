@@ -1,41 +1,20 @@
-//! Finds out how far the rates of clocks may differ before two clients hold the lock at once.
+//! `drift.md`: how far the rates of clocks may differ before two clients hold the lock at once.
 //!
 //! A client considers its lease valid for at most `(T - d) / (1 - rho)` of true time, and the keys
 //! live for at least `T / (1 + rho)`. So exclusion holds up to `rho* = d / (2T - d)`, and no
-//! further. [`threshold`] searches for the limit in the worst case: every node's clock is fast by
-//! `rho`, every client's clock is slow by `rho`, messages take no time, and the second client asks
-//! for the lock in the nanosecond in which the keys expire.
+//! further. [`threshold`] searches for the limit in the simulator's [`worst_case`].
 
 use std::fmt::Write;
 
-use leasehold_protocol::{Drift, Micros, Retry, Span};
-use leasehold_world::{Property, Role, Scope, ScopeError, Settings, WorldTime};
-
-use crate::clock::{Clock, TrueTime};
-use crate::fault::FaultPlan;
-use crate::plan::{Clocks, Latency, Plan, Workload};
-use crate::rng::MILLION;
-use crate::simulate_plan;
-use crate::stats::ReportKind;
+use leasehold_protocol::{Drift, Span};
+use leasehold_sim::worst_case::{Rounding, worst_case};
+use leasehold_sim::{ReportKind, simulate_plan};
+use leasehold_world::{Property, Role, Scope, ScopeError, Settings};
 
 /// A millisecond, in microseconds.
 const MS: Span = 1_000;
 /// The fastest clock to try, in parts per million above true time.
 const MAX_PPM: i64 = 500_000;
-/// The number of start times to try, one per microsecond of the holder's clock.
-const START_TIMES: Span = 20_000;
-
-/// How much longer than its TTL a key lives. Redis counts whole milliseconds, so it may be up to a
-/// millisecond.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rounding {
-    /// Almost nothing: the `SET` runs at the very end of a millisecond of the node's clock, when
-    /// the holder's clock has just reached a new microsecond. Less than two nanoseconds of the
-    /// extra millisecond are left.
-    Least,
-    /// A whole millisecond: the `SET` runs at the very beginning of one.
-    Most,
-}
 
 /// The limit for one TTL and one drift allowance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,68 +90,6 @@ pub fn run_worst_case(
     })
 }
 
-/// Returns the worst case: one client acquires the lock, and another asks for it when the keys
-/// expire.
-pub(crate) fn worst_case(scope: Scope, rho_ppm: i64, rounding: Rounding) -> Plan {
-    let ttl = scope.config.ttl();
-    let (fast, slow) = (MILLION + rho_ppm, MILLION - rho_ppm);
-    let (first, reading) = worst_start(fast, slow, rounding);
-    // When the first client starts, the nodes' clocks show the last microsecond of a millisecond,
-    // or the first.
-    let wanted = match rounding {
-        Rounding::Least => MS - 1,
-        Rounding::Most => 0,
-    };
-    let offset = (wanted - reading).rem_euclid(MS);
-    let gone_at = Micros(offset + reading).key_gone_at(ttl).offset();
-    let second = Clock::new(fast).until(gone_at - offset);
-    let mut clocks = Clocks::steady();
-    clocks.node_rates.fill(fast);
-    clocks.node_offsets.fill(offset);
-    clocks.client_rates.fill(slow);
-    Plan {
-        seed: 0,
-        scope,
-        clocks,
-        latency: Latency::Uniform(0, 0),
-        faults: FaultPlan::default(),
-        workload: Workload {
-            tie_ppm: 0,
-            tie_distance: 0,
-            longest_work: ttl,
-            immediately_ppm: 0,
-            longest_idle: ttl,
-            retry: Retry::NEVER,
-        },
-        faults_end: ttl * 4,
-        first_starts_ns: vec![first, second],
-        long_run: None,
-        in_ticks: false,
-    }
-}
-
-/// Returns when the first client starts, in nanoseconds, and by how many microseconds the nodes'
-/// clocks have advanced by then.
-///
-/// The holder's clock has just reached a new microsecond then, so its validity is not shortened by
-/// rounding. Of all such moments, the worst is the one just before the nodes' clocks reach one,
-/// too.
-fn worst_start(fast: i64, slow: i64, rounding: Rounding) -> (TrueTime, Span) {
-    let of_holder = Clock::new(slow);
-    let moment = |micros: Span| {
-        let at = of_holder.until(micros);
-        let reading = Clock::new(fast).advance(at);
-        // The time until the nodes' clocks show the next microsecond.
-        (Clock::new(fast).until(reading + 1) - at, at, reading)
-    };
-    let moments = (1..=START_TIMES).map(moment);
-    let chosen = match rounding {
-        Rounding::Least => moments.min(),
-        Rounding::Most => moments.max(),
-    };
-    chosen.map_or((0, 0), |(_, at, reading)| (at, reading))
-}
-
 fn scope(ttl: Span, drift: Drift) -> Result<Scope, ScopeError> {
     let once = Role { starts: 1, ..Role::default() };
     Scope::new(Settings {
@@ -189,8 +106,8 @@ fn scope(ttl: Span, drift: Drift) -> Result<Scope, ScopeError> {
     })
 }
 
-/// The TTLs and allowances of the [report].
-fn grid() -> impl Iterator<Item = (Span, Drift)> {
+/// The TTLs and allowances of the report.
+pub fn grid() -> impl Iterator<Item = (Span, Drift)> {
     [1_000, 10_000, 50_000].into_iter().flat_map(|factor_ppm| {
         [0, 2 * MS, 10 * MS].into_iter().flat_map(move |floor| {
             let ttls = [200 * MS, 1_000 * MS, 10_000 * MS, 60_000 * MS];
@@ -222,7 +139,7 @@ the protection if the TTL is short and the allowance is small.
 ///
 /// # Errors
 /// The protocol rejects one of the settings.
-pub fn report() -> Result<String, ScopeError> {
+pub(crate) fn report() -> Result<String, ScopeError> {
     let ppm = |ppb: i64| format!("{}.{:02}", ppb / 1_000, ppb % 1_000 / 10);
     let mut report = INTRODUCTION.to_owned();
     for (ttl, drift) in grid() {
@@ -243,52 +160,4 @@ pub fn report() -> Result<String, ScopeError> {
         );
     }
     Ok(report)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn exclusion_breaks_at_the_predicted_rate() {
-        for (ttl, drift) in grid() {
-            let found = threshold(ttl, drift, Rounding::Least).unwrap();
-            assert!(found.holds_ppb <= found.predicted_ppb, "{found:?}");
-            assert!(found.predicted_ppb <= found.breaks_ppb, "{found:?}");
-            assert_eq!(found.breaks_ppb - found.holds_ppb, 1_000);
-            for (ppb, overlaps) in [(found.holds_ppb, false), (found.breaks_ppb, true)] {
-                let result = run_worst_case(ttl, drift, ppb / 1_000, Rounding::Least).unwrap();
-                assert_eq!((result.overlaps, result.acquired), (overlaps, 2));
-            }
-        }
-    }
-
-    #[test]
-    #[ignore = "slow"]
-    fn a_key_that_lives_a_millisecond_longer_tolerates_more() {
-        for (ttl, drift) in grid() {
-            let worst = threshold(ttl, drift, Rounding::Least).unwrap();
-            let best = threshold(ttl, drift, Rounding::Most).unwrap();
-            assert!(best.breaks_ppb >= worst.breaks_ppb, "{best:?} {worst:?}");
-            // Within 0.2 % of the prediction.
-            let off = (best.predicted_ppb - best.holds_ppb).min(0)
-                + (best.predicted_ppb - best.breaks_ppb).max(0);
-            assert!(off.abs() * 500 < best.predicted_ppb, "{best:?}");
-        }
-    }
-
-    #[test]
-    fn impossible_settings_are_refused() {
-        let refused =
-            |ttl, floor| threshold(ttl, Drift { factor_ppm: 0, floor }, Rounding::Least).is_err();
-        assert!(refused(1_000, 1_000) && refused(-1, 0));
-    }
-
-    #[test]
-    #[ignore = "slow"]
-    fn the_report_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../reports/drift.md");
-        let written = std::fs::read_to_string(path).unwrap_or_default();
-        assert!(report().unwrap() == written, "`leasehold check --write` updates {path}");
-    }
 }

@@ -1,19 +1,10 @@
-//! Sweeps: the same check for every combination of a few constants.
+//! Searches one cell of a sweep: a small scope, whose result is compared with the prediction of the theory.
 //!
-//! A verdict applies to one scope. A sweep shows at which values it changes: each cell is a small
-//! scope that is searched completely, and the result is compared with the prediction of the theory.
-
-mod drift;
-mod restart;
-mod timeout;
-pub mod topologies;
-
-use std::fmt;
+//! The sweeps themselves are in `reports`. The search is here, so that its generic code is compiled only once.
 
 use leasehold_protocol::Span;
 use leasehold_world::{
-    Client, Faults, Property, Role, Scope, ScopeError, Settings, Trace, WorldTime, enum_table,
-    with_size,
+    Client, Faults, Property, Scope, ScopeError, Settings, Trace, WorldTime, with_size,
 };
 
 use crate::bfs::{self, Outcome, Until};
@@ -23,63 +14,7 @@ use crate::control::Control;
 use crate::dfs;
 use crate::model::{Reduction, TickWorld, WorldModel};
 
-enum_table! {
-    /// The sweeps.
-    SweepKind;
-
-    /// Exclusion, by drift margin and clock slips.
-    Drift "drift";
-    /// Exclusion, by the restart delay of a server that loses its data.
-    Restart "restart";
-    /// Every property, by node timeout and release timeout.
-    Timeout "timeout";
-    /// Exclusion, by deployment of the servers and fault.
-    Topologies "topologies";
-}
-
-impl SweepKind {
-    /// Returns the tables with all cells to search.
-    pub fn sweep(self) -> Sweep {
-        match self {
-            SweepKind::Drift => drift::sweep(),
-            SweepKind::Restart => restart::sweep(),
-            SweepKind::Timeout => timeout::sweep(),
-            SweepKind::Topologies => topologies::sweep(),
-        }
-    }
-}
-
-impl fmt::Display for SweepKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sweep {
-    pub title: &'static str,
-    /// What varies and what is expected, in paragraphs.
-    pub description: Vec<String>,
-    /// The constant on the horizontal axis.
-    pub x_label: &'static str,
-    /// The constant on the vertical axis.
-    pub y_label: &'static str,
-    pub tables: Vec<Table>,
-}
-
-/// A table in which two constants vary.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Table {
-    /// The other constants.
-    pub title: String,
-    /// The values on the horizontal axis.
-    pub x_ticks: Vec<String>,
-    /// The values on the vertical axis, from bottom to top.
-    pub y_ticks: Vec<String>,
-    /// The cells. Impossible combinations are missing.
-    pub cells: Vec<SweepCell>,
-}
-
+/// One combination of the constants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SweepCell {
     /// The column.
@@ -263,15 +198,4 @@ fn confirm<const N: usize, const C: usize>(
 /// Whether one client holds the lock after the lease of another has expired.
 fn held_after_expiry<const N: usize, const C: usize>(world: &TickWorld<N, C>) -> bool {
     world.clients.iter().any(Client::believes) && world.clients.iter().any(Client::lost)
-}
-
-/// The library's protocol on `nodes` nodes, with clients that acquire once and hold until the lease
-/// expires.
-fn base_settings(nodes: u8, ttl: Span, ttls: &[Option<Span>]) -> Settings {
-    let role = |&ttl: &Option<Span>| Role { starts: 1, ttl, ..Role::default() };
-    Settings { nodes, ttl, roles: ttls.iter().map(role).collect(), ..Settings::default() }
-}
-
-fn labels(values: impl IntoIterator<Item = impl fmt::Display>) -> Vec<String> {
-    values.into_iter().map(|value| value.to_string()).collect()
 }

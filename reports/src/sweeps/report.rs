@@ -1,5 +1,4 @@
-//! `leasehold check --sweep`: searches many combinations of a few constants, to show where
-//! properties break.
+//! Searches all cells of a sweep, and writes its report.
 
 use std::fmt::Write;
 use std::iter;
@@ -7,26 +6,16 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use leasehold_cli::{
+    ExitStatus, Failure, Level, Report, now, progress_bar, stop_on_signal, trace_name, write_trace,
+};
 use leasehold_model::Control;
-use leasehold_model::sweeps::topologies::PREMISES;
-use leasehold_model::sweeps::{Expected, Found, Sweep, SweepCell, SweepError, SweepKind, Table};
+use leasehold_model::sweep_cell::{Expected, Found, SweepCell, SweepError};
 use leasehold_world::{Trace, counted};
-use serde_json::{Value, json};
 
-use crate::exit::{ExitStatus, Failure};
-use crate::output::{check_folder, write};
-use crate::progress::{now, progress_bar, stop_on_signal};
-use crate::report::{Level, Report};
-use crate::trace_file::{trace_name, write_trace};
-
-/// Options of `check` that also apply to sweeps.
-pub(crate) struct Options<'a> {
-    /// The time after which the search stops.
-    pub(crate) timeout: Option<Duration>,
-    /// The folder for the report.
-    pub(crate) write: Option<&'a Path>,
-    pub(crate) json: bool,
-}
+use super::topologies::PREMISES;
+use super::{Sweep, SweepKind, Table};
+use crate::write_report;
 
 /// A sweep and its results.
 struct Swept {
@@ -36,46 +25,36 @@ struct Swept {
     found: Vec<Vec<Found>>,
 }
 
-pub(crate) fn parse_sweep(name: &str) -> Result<SweepKind, String> {
-    let found = SweepKind::ALL.into_iter().find(|kind| kind.name() == name);
-    found.ok_or_else(|| {
-        format!("expected one of {}", SweepKind::ALL.map(SweepKind::name).join(", "))
-    })
-}
-
-/// Runs the command.
-pub(crate) fn run(kind: SweepKind, options: &Options<'_>) -> Result<ExitStatus, Failure> {
-    let is_of_topologies = kind == SweepKind::Topologies;
-    let folder = options
-        .write
-        .map(|reports| if is_of_topologies { reports.to_owned() } else { reports.join("sweeps") });
-    if let Some(folder) = &folder {
-        check_folder(folder)?;
-    }
-    let swept = search(kind, options, &stop_on_signal())?;
+/// Searches for at most `timeout`, and writes the report unless it is incomplete.
+pub(crate) fn run(
+    kind: SweepKind,
+    timeout: Option<Duration>,
+    folder: &Path,
+) -> Result<ExitStatus, Failure> {
+    let swept = search(kind, timeout, &stop_on_signal())?;
     let report = swept.report();
-    report.print(options.json)?;
+    report.print(false)?;
     if swept.is_truncated() {
         return Ok(ExitStatus::of(swept.mismatches().is_empty(), true));
     }
-    if let Some(folder) = &folder {
-        write(&folder.join(format!("{kind}.md")), &report.markdown())?;
-        if is_of_topologies {
-            for (name, _, _, trace) in swept.counterexamples() {
-                write_trace(&folder.join(kind.name()), &name, trace)?;
-            }
+    if kind == SweepKind::Topologies {
+        write_report(&folder.join("topologies.md"), &report.markdown())?;
+        for (name, _, _, trace) in swept.counterexamples() {
+            write_trace(&folder.join("topologies"), &name, trace)?;
         }
+    } else {
+        write_report(&folder.join(format!("sweeps/{kind}.md")), &report.markdown())?;
     }
     let as_expected = swept.matching_cells() == swept.cell_count();
     Ok(if as_expected { ExitStatus::Success } else { ExitStatus::Failed })
 }
 
 /// Searches the cells one after the other, until `stop` is set or the time is over.
-fn search(kind: SweepKind, options: &Options<'_>, stop: &AtomicBool) -> Result<Swept, Failure> {
+fn search(kind: SweepKind, timeout: Option<Duration>, stop: &AtomicBool) -> Result<Swept, Failure> {
     let mut swept = Swept { kind, sweep: kind.sweep(), found: Vec::new() };
-    let bar = progress_bar(swept.cell_count() as u64, options.json);
+    let bar = progress_bar(swept.cell_count() as u64, false);
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    let deadline = options.timeout.map(|timeout| now() + timeout);
+    let deadline = timeout.map(|timeout| now() + timeout);
     let should_continue = || {
         let timed_out = deadline.is_some_and(|deadline| now() >= deadline);
         !timed_out && !stop.load(Ordering::Relaxed)
@@ -170,10 +149,10 @@ impl Swept {
         unexpected.map(sentence).collect()
     }
 
-    fn report(&self) -> Report<Value> {
+    fn report(&self) -> Report<()> {
         let Swept { kind, sweep, .. } = self;
         let mismatches = self.mismatches();
-        let mut report = Report::new(self.json(&mismatches));
+        let mut report = Report::new(());
         report.heading(1, sweep.title);
         let has = |matches: fn(&SweepCell) -> bool| {
             sweep.tables.iter().flat_map(|table| &table.cells).any(matches)
@@ -184,7 +163,7 @@ impl Swept {
         } else {
             "Each table cell is a separate scope that was searched completely."
         };
-        report.text(format!("Written by `leasehold check --sweep {kind}`. {searched}"));
+        report.text(format!("Written by `leasehold-reports sweep {kind}`. {searched}"));
         sweep.description.iter().for_each(|sentence| report.text(sentence));
         let legend = if has(shows_states) {
             "Number: every property holds; the number of states. !: not as expected."
@@ -258,40 +237,6 @@ impl Swept {
             }
         }
         all
-    }
-
-    fn json(&self, mismatches: &[String]) -> Value {
-        let cell = |(table, cell, found): (&Table, &SweepCell, &Found)| {
-            let (breaks, longest) = match cell.expected {
-                Expected::Holds => (false, None),
-                Expected::Breaks => (true, None),
-                Expected::Exclusion(holds) => (!holds, None),
-                Expected::HoldsFor(ticks) => (false, Some(ticks)),
-            };
-            json!({
-                "table": table.title,
-                "x": table.x_ticks[cell.x],
-                "y": table.y_ticks[cell.y],
-                "states": found.states,
-                "broken": found.broken.iter().map(|property| property.name()).collect::<Vec<_>>(),
-                "steps": found.steps(),
-                "longest_release": found.longest_release,
-                "truncated": found.truncated,
-                "expected": { "two_holders": breaks, "longest_release": longest },
-                "as_expected": found.matches(cell.expected),
-                "settings": cell.settings,
-            })
-        };
-        json!({
-            "sweep": self.kind.name(),
-            "x": self.sweep.x_label,
-            "y": self.sweep.y_label,
-            "cells": self.cells().map(cell).collect::<Vec<_>>(),
-            "cells_in_all": self.cell_count(),
-            "cells_as_expected": self.matching_cells(),
-            "truncated": self.is_truncated(),
-            "mismatches": mismatches,
-        })
     }
 }
 

@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::counting::count;
 use super::monitor::Monitor;
 use super::{Faults, Library, Options, Workload};
-use crate::worker::{Event, EventKind, Worker, compare, holdings};
+use leasehold_validate::worker::{Event, EventKind, Worker, compare, holdings};
 
 const NODES: usize = 3;
 /// The prefix of all keys.

@@ -10,12 +10,17 @@ mod counting;
 mod leasehold;
 mod library;
 mod monitor;
+pub(crate) mod report;
 mod trial;
 
+pub use counting::count;
 pub use leasehold::run_leasehold;
-pub use library::{Library, Paths, lock_directory};
+pub use library::Library;
 pub use trial::{Counts, Trial};
 
+use std::ffi::OsString;
+
+use leasehold_interop::Paths;
 use leasehold_test_servers::RigError;
 use leasehold_test_servers::proxy::Rule;
 use serde::Serialize;
@@ -50,6 +55,9 @@ pub enum Faults {
 
 #[derive(Clone, Debug)]
 pub struct Options {
+    /// The command line of a program that calls [`run_leasehold`] with the arguments that are appended.
+    pub ours: Vec<OsString>,
+    /// Where the programs of the other libraries are.
     pub paths: Paths,
     /// The duration of a trial, in milliseconds. Trials with restarts take twice as long.
     pub trial_ms: u64,
@@ -86,7 +94,7 @@ pub fn compare_libraries(
     for &library in &options.libraries {
         let name = library.name();
         progress(&format!("{name}: building"));
-        let program = match options.paths.program(library) {
+        let program = match library.program(options) {
             Ok(program) => program,
             Err(why) if options.all_required || library.is_leasehold() => {
                 return Err(RigError::Library { library: name, why });

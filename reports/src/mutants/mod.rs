@@ -1,32 +1,27 @@
-//! `leasehold check --mutants`: breaks one rule of the protocol at a time. The model checker and
-//! the simulator must each detect every such mutant.
+//! `mutants.md`: breaks one rule of the protocol at a time. The model checker and the simulator must each detect
+//! every such mutant.
 
+use std::path::Path;
+
+use leasehold_cli::{ExitStatus, Failure, Level, Limits, progress_bar, write_trace};
 use leasehold_model::scopes::mutants::{MutantScope, mutant_scopes};
 use leasehold_model::{Outcome, check_case, shortest};
 use leasehold_world::Scope;
-use serde::Serialize;
 
-use super::CheckArgs;
-use super::search;
-use crate::exit::{ExitStatus, Failure};
-use crate::output::{check_folder, write};
-use crate::progress::progress_bar;
-use crate::report::Level;
-use crate::search::Limits;
-use crate::trace_file::write_trace;
+use crate::write_report;
 use seeds::{SeedSearch, search_seeds};
 
 mod report;
 mod seeds;
 
-#[derive(Debug, Serialize)]
+#[derive(Debug)]
 struct MutantResults {
     mutants: Vec<MutantResult>,
     mismatches: Vec<String>,
 }
 
 /// What model checker and simulator found for one mutant.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug)]
 struct MutantResult {
     mutant: &'static str,
     /// The scope that is searched, in a few words.
@@ -74,15 +69,11 @@ impl MutantResult {
     }
 }
 
-/// Runs the command.
-pub(super) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
-    if let Some(folder) = &args.write {
-        check_folder(&folder.join("mutants"))?;
-    }
-    let limits = search::limits(args);
+/// Tests every mutant, and writes the report and the counterexamples.
+pub(crate) fn run(limits: &Limits, folder: &Path) -> Result<ExitStatus, Failure> {
     let trials = mutant_scopes();
     let campaigns = leasehold_sim::mutant_campaigns();
-    let bar = progress_bar(trials.len() as u64, args.json);
+    let bar = progress_bar(trials.len() as u64, false);
     let mut results = Vec::with_capacity(trials.len());
     for (trial, campaign) in trials.iter().zip(&campaigns) {
         debug_assert_eq!(trial.mutant, campaign.mutant);
@@ -91,7 +82,7 @@ pub(super) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
             bar.set_prefix(format!("{states} states"));
             bar.tick();
         };
-        results.push(test_mutant(args, &limits, &on_progress, (trial, campaign))?);
+        results.push(test_mutant(folder, limits, &on_progress, (trial, campaign))?);
         bar.inc(1);
     }
     bar.finish_and_clear();
@@ -106,21 +97,19 @@ pub(super) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
     } else if as_expected {
         report.finding(Level::Ok, "as expected", "");
     }
-    report.print(args.json)?;
+    report.print(false)?;
     if truncated {
         return Ok(ExitStatus::of(as_expected, truncated));
     }
-    if let Some(folder) = &args.write {
-        report::add_times(&mut report, &results.mutants);
-        write(&folder.join("mutants.md"), &report.markdown())?;
-    }
+    report::add_times(&mut report, &results.mutants);
+    write_report(&folder.join("mutants.md"), &report.markdown())?;
     Ok(if as_expected { ExitStatus::Success } else { ExitStatus::Failed })
 }
 
 /// Searches the complete scope without the mutant, then with it until the property is violated.
 /// Then simulates seeds until one detects the mutant.
 fn test_mutant(
-    args: &CheckArgs,
+    folder: &Path,
     limits: &Limits,
     on_progress: &(dyn Fn(usize) + Sync),
     (trial, campaign): (&MutantScope, &leasehold_sim::MutantCampaign),
@@ -133,7 +122,7 @@ fn test_mutant(
     let (found, took) =
         limits.run(on_progress, |control| shortest(&mutated, &[trial.property], control));
     let found = found.map_err(failed)?;
-    if let (Some(folder), Some(counterexample)) = (&args.write, found.broken.first()) {
+    if let Some(counterexample) = found.broken.first() {
         let folder = folder.join("mutants");
         write_trace(&folder, trial.mutant.name(), &counterexample.trace)?;
     }

@@ -1,116 +1,20 @@
-//! The lock libraries to compare, and how their programs are built.
+//! Builds the programs in `tests/interop`, which use other lock libraries. For tests, benches and reports.
 
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use rustix::fs::{FlockOperation, flock};
-use serde::Serialize;
-
-use super::{Faults, Workload};
-
-/// A lock library and its configuration.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Library {
-    Leasehold,
-    /// This library without its restart guard.
-    LeaseholdUnguarded,
-    /// go-redsync with go-redis, as in its issue #158.
-    GoRedsync,
-    /// go-redsync with the option `WithSetNXOnExtend`.
-    GoRedsyncSetNx,
-    /// The Rust crate rslock.
-    Rslock,
-    /// node-redlock with ioredis.
-    NodeRedlock,
-}
-
-const ALL_TRIALS: [(Workload, Faults); 7] = [
-    (Workload::Renew, Faults::Delays),
-    (Workload::Renew, Faults::Mixed),
-    (Workload::Renew, Faults::SilentConnections),
-    (Workload::Contend, Faults::Delays),
-    (Workload::Contend, Faults::Mixed),
-    (Workload::Contend, Faults::SilentConnections),
-    (Workload::Contend, Faults::Restarts),
-];
-
-impl Library {
-    pub const ALL: [Library; 6] = [
-        Library::Leasehold,
-        Library::LeaseholdUnguarded,
-        Library::GoRedsync,
-        Library::GoRedsyncSetNx,
-        Library::Rslock,
-        Library::NodeRedlock,
-    ];
-
-    /// The name and version of the library, and its configuration.
-    pub fn name(self) -> &'static str {
-        match self {
-            Library::Leasehold => "leasehold",
-            Library::LeaseholdUnguarded => "leasehold, no restart guard",
-            Library::GoRedsync => "go-redsync 4.16.0",
-            Library::GoRedsyncSetNx => "go-redsync 4.16.0, SetNXOnExtend",
-            Library::Rslock => "rslock 0.10.0",
-            Library::NodeRedlock => "node-redlock 5.0.0-beta.2",
-        }
-    }
-
-    pub fn is_leasehold(self) -> bool {
-        matches!(self, Library::Leasehold | Library::LeaseholdUnguarded)
-    }
-
-    /// The trials in which this configuration makes a difference.
-    pub fn trials(self) -> &'static [(Workload, Faults)] {
-        match self {
-            Library::LeaseholdUnguarded => &ALL_TRIALS[6..],
-            Library::GoRedsyncSetNx => &ALL_TRIALS[..2],
-            Library::Leasehold | Library::GoRedsync | Library::Rslock | Library::NodeRedlock => {
-                &ALL_TRIALS
-            }
-        }
-    }
-
-    /// The OPTION argument of the library's program.
-    pub(super) fn option(self, faults: Faults) -> &'static str {
-        match self {
-            // Without restarts the guard would only delay the first acquisition.
-            Library::Leasehold if faults == Faults::Restarts => "guard",
-            Library::Leasehold | Library::LeaseholdUnguarded => "no-guard",
-            Library::GoRedsyncSetNx => "set-nx-on-extend",
-            Library::GoRedsync | Library::Rslock | Library::NodeRedlock => "plain",
-        }
-    }
-}
-
+/// Where the programs are.
 #[derive(Clone, Debug)]
 pub struct Paths {
-    /// The command line of a program that calls [`run_leasehold`](super::run_leasehold) with the
-    /// arguments that are appended.
-    pub ours: Vec<OsString>,
-    /// The sources of the other programs: the directory `tests/interop` of this repository.
+    /// The sources: the directory `tests/interop` of this repository.
     pub interop: PathBuf,
     /// The directory for built programs. Later runs reuse it.
     pub built: PathBuf,
 }
 
 impl Paths {
-    /// Builds the program of a library if necessary, and returns its command line.
-    ///
-    /// # Errors
-    /// The reason why the program cannot be built.
-    pub fn program(&self, library: Library) -> Result<Vec<OsString>, String> {
-        match library {
-            Library::Leasehold | Library::LeaseholdUnguarded => Ok(self.ours.clone()),
-            Library::GoRedsync | Library::GoRedsyncSetNx => self.go_program("go-redsync"),
-            Library::Rslock => self.rslock_program("leasehold-interop-rslock"),
-            Library::NodeRedlock => self.node_redlock_program("workload.js"),
-        }
-    }
-
     /// Builds the Go program in the directory `name` if necessary, and returns its command line.
     ///
     /// # Errors
@@ -207,7 +111,7 @@ impl Paths {
 /// If the directory is missing, or its file system has no locks.
 pub fn lock_directory(directory: &Path) -> Result<fs::File, String> {
     let locked = fs::File::create(directory.join("build.lock")).and_then(|file| {
-        flock(&file, FlockOperation::LockExclusive)?;
+        file.lock()?;
         Ok(file)
     });
     locked.map_err(|error| format!("cannot lock {}: {error}", directory.display()))

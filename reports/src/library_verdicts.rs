@@ -1,33 +1,26 @@
-//! `leasehold check --libraries`: the verdicts on every library that a description can name.
+//! `library_verdicts.md`: the verdicts on every library that a description can name.
+
+use std::path::Path;
 
 use indicatif::HumanCount;
+use leasehold_cli::{Checked, ExitStatus, Failure, Level, Limits, Report, check_built_in};
 use leasehold_model::description::{Library, Severity, Usage};
-use serde::Serialize;
 
-use super::CheckArgs;
-use super::files::{Checked, check_built_in};
-use super::search;
-use crate::exit::{ExitStatus, Failure};
-use crate::output::{check_folder, write};
-use crate::report::{Level, Report};
+use crate::write_report;
 
-#[derive(Debug, Serialize)]
 struct Row {
     library: &'static str,
     usage: &'static str,
     /// The violated properties that `test` also finds in a real program with this usage.
     confirmed: Vec<&'static str>,
-    #[serde(flatten)]
     checked: Checked,
 }
 
-/// Runs the command.
-pub(super) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
-    args.write.as_deref().map(check_folder).transpose()?;
-    let limits = search::limits(args);
+/// Checks every usage of every library, and writes the report.
+pub(crate) fn run(limits: &Limits, folder: &Path) -> Result<ExitStatus, Failure> {
     let mut rows = Vec::new();
     for usage in Usage::all() {
-        let checked = check_built_in(&usage.text(), &limits, args.json)?;
+        let checked = check_built_in(&usage.text(), limits, false)?;
         // The real programs have a shorter TTL, and so may show more.
         let violated = checked.outcome.findings.iter().map(|finding| finding.property.name());
         let confirmed =
@@ -43,9 +36,9 @@ pub(super) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
             "",
         );
     }
-    report.print(args.json)?;
-    if let Some(folder) = args.write.as_ref().filter(|_| !is_truncated) {
-        write(&folder.join("library_verdicts.md"), &report.markdown())?;
+    report.print(false)?;
+    if !is_truncated {
+        write_report(&folder.join("library_verdicts.md"), &report.markdown())?;
     }
     // The table exists to show the failures of the others.
     let statuses = rows.iter().map(|Row { library, checked: Checked { outcome, .. }, .. }| {
@@ -58,11 +51,11 @@ pub(super) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
     ))
 }
 
-fn report(rows: &[Row]) -> Report<serde_json::Value> {
-    let mut report = Report::new(serde_json::json!({ "version": 1, "libraries": rows }));
+fn report(rows: &[Row]) -> Report<()> {
+    let mut report = Report::new(());
     report.heading(1, "Verdicts per library");
     report.text(
-        "From `leasehold check --libraries`. Each row is the check of a description with a TTL of 8s, a \
+        "From `leasehold-reports library-verdicts`. Each row is the check of a description with a TTL of 8s, a \
          renewal every 2s unless another library times it, default options, and 3 nodes if the library \
          takes several. Messages may be late or lost, a connection may fail, and a renewer may stall; no \
          server fails. With a lifecycle of its own, the work ends only when it is done, except in recipes, \

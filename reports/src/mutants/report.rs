@@ -1,15 +1,14 @@
-//! The report of `leasehold check --mutants`: one table for the model checker, one for the
-//! simulator.
+//! The text of `mutants.md`: one table for the model checker, one for the simulator.
 
+use leasehold_cli::{Level, Report, coloured};
 use leasehold_world::counted;
 
 use super::seeds::MAX_SEEDS;
 use super::{MutantResult, MutantResults};
-use crate::report::{Level, Report, coloured};
 
-pub(super) fn report(results: &MutantResults) -> Report<&MutantResults> {
+pub(super) fn report(results: &MutantResults) -> Report<()> {
     let mutants = &results.mutants;
-    let mut report = Report::new(results);
+    let mut report = Report::new(());
     report.heading(1, "Mutants");
     report.text(
         "Each mutant breaks one rule of the protocol on purpose. The model checker and the \
@@ -74,7 +73,7 @@ fn number(found: Option<impl ToString>, truncated: bool) -> String {
 
 /// Adds the times. They are only written to the file, and come last there, because they differ
 /// between runs.
-pub(super) fn add_times(report: &mut Report<&MutantResults>, mutants: &[MutantResult]) {
+pub(super) fn add_times(report: &mut Report<()>, mutants: &[MutantResult]) {
     report.heading(2, "Times");
     report.text("Seconds until each mutant was detected. They depend on the computer.");
     report.table(

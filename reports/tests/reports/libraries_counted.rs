@@ -1,18 +1,18 @@
-//! `validate --libraries` passes only if it has counted what the servers ran.
+//! `leasehold-reports libraries` passes only if it has counted what the servers ran.
 
-use leasehold_tests::command::{Ended, command};
+use leasehold_tests::command::Ended;
 use leasehold_tests::{Program, is_installed, lengthening, program_path};
 use serde_json::Value;
 
+use crate::program::command;
+
 /// The exit code, and the trials of this library.
-fn validate(program: Program, trial: &str) -> (i32, Vec<Value>) {
+fn compare(program: Program, trial: &str) -> (i32, Vec<Value>) {
     let folder = tempfile::tempdir().unwrap();
-    let mut command = command(
-        folder.path(),
-        &["validate", "--libraries", "--json", "--trial", trial, "--interop", "none"],
-    );
+    let mut command =
+        command(folder.path(), &["libraries", "--json", "--trial", trial, "--interop", "none"]);
     command.env("LEASEHOLD_REDIS_SERVER", program_path(program).unwrap()).env_remove("REQUIRE_ALL");
-    let (code, json) = Ended::from(command.output().unwrap()).quiet();
+    let Ended { code, stdout: json, .. } = command.output().unwrap().into();
     (code, serde_json::from_str::<Value>(&json).unwrap()["trials"].as_array().unwrap().clone())
 }
 
@@ -24,7 +24,7 @@ fn renewals_without_scripts_are_counted_and_a_trial_without_any_fails() {
     {
         // At first too short for the restart guard to admit the new servers.
         lengthening(400, |trial_ms| {
-            let (code, trials) = validate(program, &format!("{trial_ms}ms"));
+            let (code, trials) = compare(program, &format!("{trial_ms}ms"));
             let (blind, counted): (Vec<_>, Vec<_>) =
                 trials.iter().partition(|it| it["counts"]["renewals"] == 0);
             assert!(counted.iter().all(|it| it["blind_spots"][0].is_null()), "{counted:?}");

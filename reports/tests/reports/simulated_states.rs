@@ -1,16 +1,13 @@
 //! Checks in every small scope that the model checker has visited every state that the simulator
 //! visits.
 
-use std::fs;
-use std::path::Path;
-
 use leasehold_model::Control;
-use leasehold_model::inclusion::{
-    Inclusion, InclusionError, check_inclusion, check_small_scopes, report,
-};
+use leasehold_model::inclusion::{Inclusion, InclusionError, check_inclusion};
 use leasehold_model::scopes::{Small, small};
 use leasehold_sim::{Plan, record_plan};
 use leasehold_world::{Scope, Settings};
+
+use crate::program::{committed, read, write_reports};
 
 const CONTROL: Control<'static> = Control { threads: 2, progress: &|_| true, cross_check_up_to: 0 };
 
@@ -25,19 +22,20 @@ fn compare(scope: &Small, simulated: &Settings, runs: u64) -> Result<Inclusion, 
 #[test]
 #[ignore = "slow"]
 fn every_simulated_state_was_visited_by_the_checker() {
-    let simulate = |seed, scope| record_plan(&Plan::in_ticks(seed, scope)).1;
-    let results = check_small_scopes(&simulate, &CONTROL);
-    let results = results.unwrap_or_else(|(scope, error)| panic!("{scope}: {error}"));
-    assert!(results.len() > 30, "{}", results.len());
-    for (scope, found) in &results {
+    let (folder, ended) = write_reports(&["simulated-states"]);
+    assert_eq!(ended.code, 0, "{ended:?}");
+    let written = read(&folder, "simulated_states.md");
+    let rows: Vec<&str> = written.lines().filter(|line| line.ends_with("% |")).collect();
+    assert!(rows.len() > 30, "{written}");
+    for row in rows {
+        let number = |column| row.split(" | ").nth(column).unwrap().parse::<u64>().unwrap();
+        let (steps, visited) = (number(2), number(3));
         // A sample that visits only a few states would prove nothing.
-        assert!(found.visited >= 500 && found.steps > 20_000, "{scope}: {found:?}");
+        assert!(visited >= 500 && steps > 20_000, "{row}");
     }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../reports/simulated_states.md");
-    let written = fs::read_to_string(path).unwrap();
     assert!(
-        report(&results) == written,
-        "the report is outdated, run `leasehold check --scope ci --write`"
+        written == committed("simulated_states.md"),
+        "the report is outdated, run `leasehold-reports simulated-states`"
     );
 }
 

@@ -1,7 +1,9 @@
 //! Searches a part of each sweep, small enough for every test run, and compares it with the theory.
 
+use clap::ValueEnum;
 use leasehold_model::Control;
-use leasehold_model::sweeps::{Expected, Found, Sweep, SweepCell, SweepKind, Table};
+use leasehold_model::sweep_cell::{Expected, Found, SweepCell};
+use leasehold_reports::sweeps::{Sweep, SweepKind, Table};
 use leasehold_world::Property;
 
 const CONTROL: Control<'_> = Control { threads: 2, progress: &|_| true, cross_check_up_to: 0 };
@@ -111,8 +113,8 @@ fn one_node_survives_only_what_its_topology_promises() {
 #[test]
 fn every_sweep_has_all_its_cells() {
     let cells =
-        |kind: SweepKind| kind.sweep().tables.iter().map(|table| table.cells.len()).sum::<usize>();
-    assert_eq!(SweepKind::ALL.map(cells), [153, 126, 90, 90]);
+        |kind: &SweepKind| kind.sweep().tables.iter().map(|table| table.cells.len()).sum::<usize>();
+    assert_eq!(Vec::from_iter(SweepKind::value_variants().iter().map(cells)), [153, 126, 90, 90]);
 }
 
 #[test]

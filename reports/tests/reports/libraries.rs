@@ -6,13 +6,15 @@
 
 use std::collections::BTreeSet;
 
-use leasehold_tests::{binary, done, lengthening, library_paths};
-use leasehold_validate::libraries::{Faults, Library, Options, compare_libraries};
+use leasehold_reports::libraries::{Faults, Library, Options, compare_libraries};
+use leasehold_tests::{done, lengthening, library_paths};
+
+use crate::program::PROGRAM;
 
 fn options(libraries: Vec<Library>, trial_ms: u64) -> Options {
-    let paths = library_paths(vec![binary().into(), "worker".into(), "library".into()]);
+    let ours = vec![PROGRAM.into(), "library-worker".into()];
     let all_required = std::env::var("REQUIRE_ALL").is_ok_and(|all| all == "1");
-    Options { paths, trial_ms, seed: 158, libraries, all_required }
+    Options { ours, paths: library_paths(), trial_ms, seed: 158, libraries, all_required }
 }
 
 fn other_libraries() -> Vec<Library> {
@@ -90,7 +92,7 @@ fn a_program_that_starts_slowly_still_meets_the_faults() {
         let mut options = options(vec![Library::LeaseholdUnguarded], trial_ms);
         // Longer than the trial, which takes twice its time because it has restarts.
         let script = format!("sleep {}; exec \"$0\" \"$@\"", 2 * trial_ms / 1_000 + 1);
-        options.paths.ours.splice(0..0, ["sh", "-c", &script].map(Into::into));
+        options.ours.splice(0..0, ["sh", "-c", &script].map(Into::into));
         let trial = done(compare_libraries(&options, &mut |_| ())).trials.remove(0);
         assert!(trial.injected.values().any(|count| *count > 0), "{trial:?}");
         trial.counts.acquired > 0

@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use tokio::time::{sleep, timeout};
 
-use crate::worker::{Event, EventKind};
+use leasehold_validate::worker::{Event, EventKind};
 
 /// Runs a workload. The arguments are
 /// `renew|contend KEY TTL_MS TASKS RUN_MS SEED guard|no-guard URL...`.

@@ -1,0 +1,5 @@
+//! The program `leasehold-reports`.
+
+fn main() -> std::process::ExitCode {
+    leasehold_reports::main()
+}
