@@ -1,4 +1,4 @@
-//! Ways to use each library: the rows of `leasehold check --libraries`.
+//! Ways to use each library: the rows of `reports/library_verdicts.md`.
 
 use std::sync::LazyLock;
 

@@ -17,7 +17,7 @@ fn violated(text: &str, severity: Severity) -> Vec<&'static str> {
     let description: Description = text.parse().unwrap();
     let mut all = BTreeSet::new();
     let is_error = |property: &Property| description.policy.severity(*property) == Severity::Error;
-    // Those that only confirm take most of the time; `check --libraries` has them.
+    // Those that only confirm take most of the time; reports/library_verdicts.md has them.
     for search in description.searches().into_iter().filter(|search| !search.only_confirms) {
         let search =
             if all.iter().any(is_error) { search.after_failure().unwrap() } else { search };
