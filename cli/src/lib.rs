@@ -40,6 +40,8 @@ pub use commands::check::{
 #[cfg(servers)]
 pub use commands::soak::{SoakArgs, run_soak};
 #[cfg(servers)]
+pub use commands::test::read_kept_runs;
+#[cfg(servers)]
 pub use commands::validate::{Validation, validate_checkout};
 #[cfg(servers)]
 pub use commands::worker::{WorkerArgs, run as run_worker};

@@ -2,6 +2,7 @@
 //!
 //! The program is [`main`]. The public modules are for its tests.
 
+mod diagnose;
 pub mod drift;
 pub mod libraries;
 mod library_verdicts;
@@ -35,6 +36,12 @@ struct Cli {
 enum Command {
     #[command(flatten)]
     Report(ReportCommand),
+    /// Make logs with known answers from the runs of a test, for `.ci/diagnose`
+    Logs {
+        /// A directory of `leasehold test --keep-logs`; the logs go there too
+        #[arg(value_name = "DIR")]
+        test: PathBuf,
+    },
     /// Run a worker process of `soak` or `validation`
     #[command(hide = true)]
     Worker(WorkerArgs),
@@ -106,6 +113,7 @@ pub fn main() -> ExitCode {
     let Cli { folder, command } = Cli::parse();
     exit_code(match command {
         Command::Report(command) => run(command, &folder),
+        Command::Logs { test } => diagnose::write_logs(&test),
         Command::Worker(args) => run_worker(&args),
         Command::LibraryWorker { arguments } => libraries::run_leasehold(&arguments)
             .map(|()| ExitStatus::Success)

@@ -107,6 +107,16 @@ def version_of(program: Path) -> str:
     return output_of(program, "--version").split()[1]
 
 
+def write_logs(program: Path, test: Path) -> None:
+    """Makes the logs and the truth of each run that `test --keep-logs` has stored in `test`."""
+    if not (test / "profile.json").exists():
+        raise CardError(f"{test.relative_to(ROOT)} has no logs: leave out --no-tests")
+    reports = program.with_name("leasehold-reports")
+    if not reports.exists():
+        raise CardError(f"{reports} is missing: build it with `-p leasehold-reports`")
+    output_of(reports, "logs", test)
+
+
 def find_program(name: str) -> Path:
     if (program := shutil.which(name)) is None:
         raise argparse.ArgumentTypeError(f"{name} is not a program")

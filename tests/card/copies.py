@@ -88,7 +88,7 @@ def replay(program: Path, subject: Subject, arguments: list[str]) -> None:
             text=True,
         )
     # The truth of a run does not depend on the verdicts, and a refused service has healthy logs.
-    if not any(subject.logs.glob("*/truth.json")):
+    if not (subject.logs / "profile.json").exists():
         raise CardError(f"the test of {subject.name} has kept no logs\n{ended.stderr}")
     (subject.logs / "output.txt").write_text(ended.stdout + ended.stderr)
 

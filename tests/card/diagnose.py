@@ -12,7 +12,7 @@ from pathlib import Path
 import card
 import copies
 import score_copies
-from card import BUILD, CARD, LOGS, MODES, ROOT, CardError, row, table
+from card import BUILD, CARD, LOGS, MODES, CardError, row, table
 from diagnosis import FORMS, REPORT, TARGETS, Diagnosis, describe, diagnose, published_misses, share
 from score_copies import Case
 
@@ -59,10 +59,7 @@ def keep_logs(program: Path, name: str, nodes: int) -> None:
 
 
 def diagnose_test(program: Path, test: Path) -> list[Diagnosis]:
-    if not (test / "profile.json").exists():
-        raise CardError(f"{test.relative_to(ROOT)} has no logs: leave out --no-tests")
-    # The recording and the truth are those of this program, not of the one that ran the test.
-    card.output_of(program, "test-logs", test)
+    card.write_logs(program, test)
     truths = sorted(test.glob("*/truth.json"))
     runs = [truth.parent for truth in truths if json.loads(truth.read_text()).get("copies", 1) == 1]
     return [diagnose(program, run, form) for run in runs for form in FORMS]
@@ -224,9 +221,8 @@ def main() -> int:
             print(f"{COPIES}/{subject.name}: tested", flush=True)
         if arguments.no_scores:
             return 0
-        # The report has the recordings of this program. Scoring alone works with older ones too.
-        for subject in subjects if arguments.write else []:
-            card.output_of(program, "test-logs", subject.logs)
+        for subject in subjects:
+            card.write_logs(program, subject.logs)
         tests = [test for name in names for test in tests_of(name)]
         with ThreadPoolExecutor(os.cpu_count()) as pool:
             by_test = list(pool.map(lambda test: diagnose_test(program, test), tests))

@@ -29,7 +29,7 @@ class Loss(TypedDict):
 
 
 class Fact(TypedDict):
-    """tools/program_tester/src/measure/truth/mod.rs describes the fields."""
+    """reports/src/diagnose/truth/mod.rs describes the fields."""
 
     cause: str
     vaguer: list[str]

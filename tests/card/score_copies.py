@@ -23,7 +23,7 @@ RISKS = ["crash_blocks_lock"]
 
 
 class Overlap(TypedDict):
-    """tools/program_tester/src/measure/truth/overlap.rs describes the fields."""
+    """reports/src/diagnose/truth/overlap.rs describes the fields."""
 
     key: str
     kind: str

@@ -9,6 +9,7 @@ use leasehold_interop::Paths;
 use rustix::process::{Pid, Signal, kill_process};
 
 pub mod command;
+pub mod homemade;
 pub mod permissions;
 pub mod postgres;
 pub mod proxy;

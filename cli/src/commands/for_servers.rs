@@ -37,16 +37,12 @@ pub(crate) enum Command {
     /// Play one run of `test`
     #[command(hide = true)]
     TestRun(test::RunArgs),
-    /// Write the logs of `test --keep-logs` again
-    #[command(hide = true)]
-    TestLogs(test::LogsArgs),
 }
 
 pub(crate) fn run(command: Command) -> ExitCode {
     match command {
         Command::Test(args) => exit::code(test::run(&args)),
         Command::TestRun(args) => test::play_one_run(&args),
-        Command::TestLogs(args) => exit::code(test::write_logs_again(&args)),
         Command::Validate(args) => exit::code(validate::run(&args)),
         Command::Doctor(args) => exit::code(doctor::run(&args)),
         Command::Fake(args) => exit::code(fake::run(&args)),

@@ -81,8 +81,6 @@ mod test_init;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_keys;
 #[cfg(all(feature = "servers", target_os = "linux"))]
-mod test_logs;
-#[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_origins;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_other_servers;

@@ -4,35 +4,20 @@ mod replays;
 pub(crate) mod store;
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::Path;
-use std::process::Command;
 
-use leasehold_interop::lock_directory;
 use leasehold_test_servers::Program;
 use leasehold_tests::command::{Ended, leasehold};
+use leasehold_tests::homemade::homemade_lock;
 use leasehold_tests::is_installed;
 use serde_json::Value;
 use tempfile::TempDir;
 
 pub(crate) const CLIENT: &str = include_str!("test_hazards/client.sh");
 
-/// Compiles `tests/src/bin/homemade_lock.rs` unless it is up to date, and returns the program's path.
-/// Cargo does not build the programs of another package for these tests.
+/// The path of `homemade_lock`.
 pub(crate) fn homemade() -> String {
-    const SOURCE: &str = include_str!("../../../tests/src/bin/homemade_lock.rs");
-    let digest = BuildHasherDefault::<DefaultHasher>::default().hash_one(SOURCE);
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{digest:x}"));
-    std::fs::create_dir_all(&folder).unwrap();
-    let _lock = lock_directory(&folder).unwrap();
-    let program = folder.join("homemade_lock");
-    if !program.exists() {
-        std::fs::write(folder.join("homemade_lock.rs"), SOURCE).unwrap();
-        let mut rustc = Command::new("rustc");
-        rustc.args(["--edition=2024", "homemade_lock.rs"]).current_dir(&folder);
-        assert!(rustc.status().unwrap().success());
-    }
-    program.to_str().unwrap().to_owned()
+    homemade_lock(Path::new(env!("CARGO_TARGET_TMPDIR")))
 }
 
 /// Runs `test OPTIONS -- homemade_lock ARGUMENTS` in a folder.

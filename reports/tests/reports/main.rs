@@ -5,6 +5,8 @@ mod counting;
 mod drift;
 mod libraries;
 mod libraries_counted;
+#[cfg(target_os = "linux")]
+mod logs;
 mod program;
 mod real_servers;
 mod simulated_states;

@@ -50,15 +50,15 @@
 //! | service | a command that runs until it gets SIGTERM; a *job* exits by itself |
 //!
 //! `oracles/mod.rs` and `disturbances/mod.rs` say how to add one, and `simulation` tests them without servers.
-//! `measure` stands apart: it turns runs into server logs with known answers, to measure `diagnose`.
+//! [`kept`] stands apart: it has what `leasehold-reports` needs to measure `diagnose` on the runs of a test.
 
 mod analysis;
 mod campaign;
 mod disturbances;
 mod guesses;
 mod inference;
+pub mod kept;
 mod log;
-mod measure;
 mod oracles;
 mod plan;
 mod profile;
@@ -76,12 +76,12 @@ pub use campaign::{Options, Player, Progress, Task, test, test_if};
 pub use disturbances::Disturbance;
 pub use guesses::template::template;
 pub use inference::test_runner::{CommandWords, TestRunner};
+pub use kept::KeptRun;
 pub use log::quoting::{hide_secrets_with, shortened};
+pub use log::traffic::Traffic;
 pub use log::{
     Deployment, End, ErrorReply, Log, Micros, Origin, RequestId, SECOND, Verified, rounded,
 };
-pub use measure::traffic::Traffic;
-pub use measure::{KeptRun, RunLogs, Truth, logs};
 pub use plan::harness::{Harness, Layout, ProgramKind};
 pub use plan::hazard::Hazard;
 pub use plan::pose::Pose;

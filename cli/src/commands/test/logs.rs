@@ -1,32 +1,19 @@
-//! The hidden `test --keep-logs DIR`, and the hidden `test-logs DIR`, which writes its logs again. See
+//! The hidden `test --keep-logs DIR`, which stores each run. `leasehold-reports logs DIR` makes logs of them; see
 //! tests/card/README.md.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use leasehold_program_tester::{KeptRun, Log, Order, Profile, logs};
+use leasehold_program_tester::{KeptRun, Log, Order, Profile};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::exit::{ExitStatus, Failure};
+use crate::exit::Failure;
 use crate::input::read_history;
 use crate::output::{check_folder, write};
 
 const PROFILE: &str = "profile.json";
 const RUN: &str = "run.json";
-
-/// Options of the hidden subcommand.
-#[derive(clap::Args, Debug)]
-pub(crate) struct LogsArgs {
-    /// A directory of `test --keep-logs`
-    #[arg(value_name = "DIR")]
-    folder: PathBuf,
-}
-
-/// Runs the hidden subcommand.
-pub(crate) fn write_logs_again(args: &LogsArgs) -> Result<ExitStatus, Failure> {
-    write_logs(&args.folder).map(|()| ExitStatus::Success)
-}
 
 /// Gives each run a numbered folder.
 pub(super) struct Keeper {
@@ -58,8 +45,7 @@ impl Keeper {
     }
 
     pub(super) fn finish(&self, profile: &Profile) -> Result<(), Failure> {
-        write_json(&self.folder.join(PROFILE), profile)?;
-        write_logs(&self.folder)
+        write_json(&self.folder.join(PROFILE), profile)
     }
 }
 
@@ -67,26 +53,12 @@ fn folder_of(test: &Path, run: usize) -> PathBuf {
     test.join(format!("{run:03}"))
 }
 
-/// Makes the logs and the truth of each run from what was kept.
-fn write_logs(test: &Path) -> Result<(), Failure> {
-    let profile: Profile = read_json(&test.join(PROFILE))?;
+/// The profile of a test, and each of its runs with its folder.
+pub fn read_kept_runs(test: &Path) -> Result<(Profile, Vec<(PathBuf, KeptRun)>), Failure> {
+    let profile = read_json(&test.join(PROFILE))?;
     let folders = (0..).map(|run| folder_of(test, run)).take_while(|folder| folder.exists());
-    let folders: Vec<PathBuf> = folders.collect();
-    let runs = folders.iter().map(|folder| read_json(&folder.join(RUN)));
-    let runs: Vec<KeptRun> = runs.collect::<Result<_, _>>()?;
-    // Earlier versions kept no traffic of several copies.
-    let (folders, runs): (Vec<PathBuf>, Vec<KeptRun>) = folders
-        .into_iter()
-        .zip(runs)
-        .filter(|(_, run)| run.log.traffic.is_some() || run.log.copy_count() == 1)
-        .unzip();
-    let made =
-        logs(&profile, &runs).map_err(|reason| Failure::Input { path: test.to_owned(), reason })?;
-    for (folder, run) in folders.iter().zip(made) {
-        run.files.iter().try_for_each(|(path, text)| write(&folder.join(path), text))?;
-        write_json(&folder.join("truth.json"), &run.truth)?;
-    }
-    Ok(())
+    let runs = folders.map(|folder| read_json(&folder.join(RUN)).map(|run| (folder, run)));
+    Ok((profile, runs.collect::<Result<_, _>>()?))
 }
 
 fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, Failure> {

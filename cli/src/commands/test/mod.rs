@@ -41,7 +41,7 @@ pub(crate) use args::TestArgs;
 use description::Descriptions;
 pub(crate) use learn::ProgramArgs;
 use logs::Keeper;
-pub(crate) use logs::{LogsArgs, write_logs_again};
+pub use logs::read_kept_runs;
 use other_servers::{Consent, OtherServers};
 use plans::PlanFiles;
 use player::Workers;

@@ -11,9 +11,9 @@ use crate::profile::Profile;
 use crate::profile::work::{Recogniser, WorkStep};
 
 /// What one copy of the program has done in a run.
-pub(crate) struct Activity<'a> {
-    pub(crate) log: CopyLog<'a>,
-    pub(crate) ledger: Ledger,
+pub struct Activity<'a> {
+    pub log: CopyLog<'a>,
+    pub ledger: Ledger,
     pub(crate) requests: Vec<LockRequest<'a>>,
     /// Steps after the shutdown of a service are left out, because work that drains is no effect of a fault.
     pub(crate) steps: Vec<WorkDone<'a>>,

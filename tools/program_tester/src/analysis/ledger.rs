@@ -14,19 +14,19 @@ use crate::{Fault, MAX_NODES, Role};
 
 /// A time in which a majority of the servers had promised a key to one token.
 #[derive(Clone, Debug)]
-pub(crate) struct Lease {
+pub struct Lease {
     pub(crate) lock: usize,
-    pub(crate) key: Key,
-    pub(crate) token: Token,
-    pub(crate) from: Micros,
+    pub key: Key,
+    pub token: Token,
+    pub from: Micros,
     /// The time of the release, or else the end of the promises so far.
-    pub(crate) until: Micros,
+    pub until: Micros,
     /// The first TTL.
     pub(crate) ttl: Option<Micros>,
     /// Whether a release, a fixture, a flush or the scheduler has ended the lease before it expired.
-    pub(crate) is_released: bool,
+    pub is_released: bool,
     /// When the program's release ran, even if the lease had expired by then.
-    pub(crate) let_go: Option<Micros>,
+    pub let_go: Option<Micros>,
     /// When the program had heard so many servers refuse a renewal that no majority was left. Errors and timeouts are
     /// no refusals.
     pub(crate) refused: Option<Micros>,
@@ -40,7 +40,7 @@ impl Lease {
     }
 
     /// Whether the lease has run out by `now` without a release in time.
-    pub(crate) fn has_expired(&self, now: Micros) -> bool {
+    pub fn has_expired(&self, now: Micros) -> bool {
         !self.is_released && self.until < now
     }
 
@@ -52,7 +52,7 @@ impl Lease {
 
 /// What is wrong with a request, given the state in which it has found the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Anomaly {
+pub enum Anomaly {
     DeletedRival,
     ChangedRival,
     /// A renewal has run after the release.
@@ -63,9 +63,9 @@ pub(crate) enum Anomaly {
 
 /// The promises and leases of one copy. Pass it the requests in the order in which they ran.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Ledger {
+pub struct Ledger {
     /// In the order in which they began.
-    pub(crate) leases: Vec<Lease>,
+    pub leases: Vec<Lease>,
     keys: BTreeMap<Key, KeyState>,
 }
 
@@ -118,12 +118,12 @@ impl Ledger {
     }
 
     /// The latest lease of a key, whether or not it has ended.
-    pub(crate) fn latest(&self, key: &str) -> Option<&Lease> {
+    pub fn latest(&self, key: &str) -> Option<&Lease> {
         self.keys.get(key)?.lease.map(|index| &self.leases[index])
     }
 
     /// The index of the latest lease of a token.
-    pub(crate) fn lease_of(&self, key: &str, token: Token) -> Option<usize> {
+    pub fn lease_of(&self, key: &str, token: Token) -> Option<usize> {
         self.keys.get(key)?.holders.get(&token)?.lease
     }
 
@@ -138,7 +138,7 @@ impl Ledger {
         self.keys.get(key).is_some_and(|state| state.rivals.contains(&node))
     }
 
-    pub(crate) fn add_rival(&mut self, node: usize, key: &str, database: u32) {
+    pub fn add_rival(&mut self, node: usize, key: &str, database: u32) {
         state_of(&mut self.keys, key, database).rivals.insert(node);
     }
 
@@ -167,12 +167,7 @@ impl Ledger {
     /// Updates the ledger for a request that a server has run, and returns what is wrong with the request. Requests
     /// that have failed without an effect, or concern no lock, are ignored. What the fixture of a test does to a key is
     /// no mistake of the program, and neither is storing a result in the key.
-    pub(crate) fn apply(
-        &mut self,
-        locks: &[Lock],
-        at: Micros,
-        request: &Request,
-    ) -> Option<Anomaly> {
+    pub fn apply(&mut self, locks: &[Lock], at: Micros, request: &Request) -> Option<Anomaly> {
         let (index, role) = request.part?;
         // A request of a web server may be left from a run that knew other locks.
         let lock = locks.get(index)?;
@@ -295,7 +290,7 @@ impl Ledger {
 
     /// Ends the promises of a server that the program has emptied, as tests do between their cases: those in one
     /// database after `FLUSHDB`, and all after `FLUSHALL`.
-    pub(crate) fn flush(&mut self, locks: &[Lock], at: Micros, node: usize, database: Option<u32>) {
+    pub fn flush(&mut self, locks: &[Lock], at: Micros, node: usize, database: Option<u32>) {
         let emptied = self
             .keys
             .iter()

@@ -29,7 +29,7 @@ use ledger::Lease;
 use overlap::Overlaps;
 
 /// A run and what follows from its log. The run may still go on.
-pub(crate) struct Run<'a> {
+pub struct Run<'a> {
     pub(crate) play: &'a Play,
     pub(crate) profile: &'a Profile,
     /// The lock under test.
@@ -37,14 +37,14 @@ pub(crate) struct Run<'a> {
     pub(crate) log: &'a Log,
     /// There is at least one copy. The first gets the lock before the others are admitted, unless the run has a
     /// schedule, which sets its own order.
-    pub(crate) copies: Vec<Activity<'a>>,
+    pub copies: Vec<Activity<'a>>,
     pub(crate) contention: Contention<'a>,
-    pub(crate) overlaps: Overlaps<'a>,
+    pub overlaps: Overlaps<'a>,
 }
 
 impl<'a> Run<'a> {
     /// Analyses a log: first each copy by itself, and then what the copies have done to each other.
-    pub(crate) fn new(play: &'a Play, log: &'a Log) -> Self {
+    pub fn new(play: &'a Play, log: &'a Log) -> Self {
         let profile = &play.profile;
         let copies = (0..=play.plan.others).map(|copy| Activity::new(profile, log.of_copy(copy)));
         let copies: Vec<Activity<'a>> = copies.collect();
@@ -117,7 +117,7 @@ impl<'a> Run<'a> {
 
     /// Whether a copy's own leases tell when it may work. They do not if the lock is opaque, as a sorted set is, or if
     /// one copy takes the lock for a job that another does, as with celery-singleton.
-    pub(crate) fn knows_leases(&self) -> bool {
+    pub fn knows_leases(&self) -> bool {
         !self.lock.is_opaque && !self.contention.has_handed_over
     }
 }

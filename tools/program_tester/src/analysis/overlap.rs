@@ -18,29 +18,29 @@ use crate::profile::work::{Work, beats};
 
 /// Steps of one kind that one copy has done without a break, after the same lease or attempt.
 #[derive(Clone, Debug)]
-pub(crate) struct Stretch<'a> {
-    pub(crate) copy: usize,
+pub struct Stretch<'a> {
+    pub copy: usize,
     kind: String,
     /// The index of the lock, and its key. The key of an opaque lock is unknown, and left empty.
-    pub(crate) lock: (usize, Key),
+    pub lock: (usize, Key),
     /// The index of the lease that covers the steps or that their job has outlasted, if there is one.
-    pub(crate) lease: Option<usize>,
-    pub(crate) steps: Vec<(Micros, &'a Event)>,
+    pub lease: Option<usize>,
+    pub steps: Vec<(Micros, &'a Event)>,
 }
 
 /// Two copies have worked at once under the same lock.
 #[derive(Clone, Debug)]
-pub(crate) struct Overlap<'a> {
-    pub(crate) stretches: [Stretch<'a>; 2],
-    pub(crate) from: Micros,
+pub struct Overlap<'a> {
+    pub stretches: [Stretch<'a>; 2],
+    pub from: Micros,
     pub(crate) until: Micros,
 }
 
 /// The overlaps of a run. A run with one copy has none.
 #[derive(Default)]
-pub(crate) struct Overlaps<'a> {
+pub struct Overlaps<'a> {
     /// The earliest overlap.
-    pub(crate) first: Option<Overlap<'a>>,
+    pub first: Option<Overlap<'a>>,
     /// Work at the same time whose lines name different jobs. The key is unknown, so it may be no overlap.
     pub(crate) of_other_jobs: Option<Overlap<'a>>,
 }

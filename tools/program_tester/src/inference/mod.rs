@@ -182,7 +182,7 @@ fn keys_of_locks<'a>(log: &'a Log, locks: &BTreeMap<&str, usize>) -> BTreeSet<&'
 }
 
 /// An undisturbed run as it would have been recorded with the profile, up to the shutdown of a service.
-pub(crate) fn with_roles(profile: &Profile, log: &Log) -> Log {
+pub fn with_roles(profile: &Profile, log: &Log) -> Log {
     let keys = lock_keys(profile, log);
     let of_locks = keys_of_locks(log, &keys);
     let mut ledger = Ledger::default();

@@ -9,6 +9,7 @@ mod query;
 pub(crate) mod quoting;
 mod request;
 mod scheduling;
+pub(crate) mod traffic;
 
 use serde::{Deserialize, Serialize};
 
@@ -19,18 +20,21 @@ pub(crate) use call::{
     Answer, Call, ENCRYPTED, KeyUse, Operation, REDIS, SUBSCRIPTIONS, is_readable,
 };
 pub use event::Deployment;
-pub(crate) use event::{Event, Resource};
+pub use event::Event;
+pub(crate) use event::Resource;
 pub use origin::{Origin, RequestId};
-pub(crate) use query::{CopyLog, Events, calls};
-pub(crate) use request::{Effect, Hint, Request, Stored, tokens};
+pub use query::Events;
+pub(crate) use query::{CopyLog, calls};
+pub use request::{Effect, Request, tokens};
+pub(crate) use request::{Hint, Stored};
 pub(crate) use scheduling::{Admission, Held, HoldEnd, Scheduling, Until};
 
 /// Microseconds; an instant counts from the start of the run.
 pub type Micros = i64;
-pub(crate) const MS: Micros = 1_000;
+pub const MS: Micros = 1_000;
 pub const SECOND: Micros = 1_000_000;
 /// When a key without a TTL expires. Small enough to add times to it.
-pub(crate) const NEVER: Micros = Micros::MAX / 4;
+pub const NEVER: Micros = Micros::MAX / 4;
 
 /// To two digits, because a measured time has the latency of its request in it.
 pub fn rounded(micros: Micros) -> Micros {
@@ -39,9 +43,9 @@ pub fn rounded(micros: Micros) -> Micros {
 }
 
 /// A key as users see it: its name, with its database unless that is 0.
-pub(crate) type Key = String;
+pub type Key = String;
 /// Stands for a value that may identify a holder. The value itself is not kept.
-pub(crate) type Token = u32;
+pub type Token = u32;
 
 /// One run of one or more copies of the program.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -212,7 +216,7 @@ impl Log {
     }
 
     /// Whether the machine has stalled for more than `limit` at some time between `from` and `until`.
-    pub(crate) fn has_stalled(&self, limit: Micros, from: Micros, until: Micros) -> bool {
+    pub fn has_stalled(&self, limit: Micros, from: Micros, until: Micros) -> bool {
         self.stalls().any(|(at, time)| time > limit && at >= from && at - time <= until)
     }
 

@@ -5,7 +5,7 @@ use crate::{Fault, Role};
 
 /// A view of a log that has only the events of one copy.
 #[derive(Clone, Copy)]
-pub(crate) struct CopyLog<'a> {
+pub struct CopyLog<'a> {
     log: &'a Log,
     copy: usize,
 }
@@ -36,7 +36,7 @@ impl<'a> Events<'a> for CopyLog<'a> {
 }
 
 /// Events in the order of time.
-pub(crate) trait Events<'a>: Copy {
+pub trait Events<'a>: Copy {
     fn events(self) -> impl DoubleEndedIterator<Item = (Micros, &'a Event)> + Clone;
 
     /// When the first event of a kind happened.

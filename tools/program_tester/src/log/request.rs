@@ -79,7 +79,7 @@ pub struct Stored {
 
 /// What a request has done to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Effect {
+pub enum Effect {
     None,
     /// The request has created the key, or joined its holders.
     Added,
@@ -95,7 +95,7 @@ pub(crate) enum Effect {
 }
 
 impl Request {
-    pub(crate) fn effect(&self) -> Effect {
+    pub fn effect(&self) -> Effect {
         let (before, after) = match (&self.before, &self.after) {
             (None, None) => return Effect::None,
             (None, Some(_)) => return Effect::Added,
@@ -116,11 +116,11 @@ impl Request {
         }
     }
 
-    pub(crate) fn added(&self) -> impl Iterator<Item = Token> {
+    pub fn added(&self) -> impl Iterator<Item = Token> {
         tokens(&self.after).iter().copied().filter(|token| !tokens(&self.before).contains(token))
     }
 
-    pub(crate) fn removed(&self) -> impl Iterator<Item = Token> {
+    pub fn removed(&self) -> impl Iterator<Item = Token> {
         tokens(&self.before).iter().copied().filter(|token| !tokens(&self.after).contains(token))
     }
 
@@ -129,7 +129,7 @@ impl Request {
         self.removed().any(|token| self.token == Some(token))
     }
 
-    pub(crate) fn role(&self) -> Option<Role> {
+    pub fn role(&self) -> Option<Role> {
         self.part.map(|(_, role)| role)
     }
 
@@ -151,6 +151,6 @@ impl Request {
     }
 }
 
-pub(crate) fn tokens(stored: &Option<Stored>) -> &[Token] {
+pub fn tokens(stored: &Option<Stored>) -> &[Token] {
     stored.as_ref().map_or(&[], |stored| &stored.tokens)
 }

@@ -80,13 +80,13 @@ pub struct Lock {
     /// evidence that the lock has no renewer.
     pub(crate) was_stalled: bool,
     /// What each kind of request does to the lock, by the request's signature.
-    pub(crate) usages: BTreeMap<String, Usage>,
+    pub usages: BTreeMap<String, Usage>,
     /// The `DUMP` of one of its keys. Restored, it is the rival: another copy of the program.
-    pub(crate) rival: Vec<u8>,
+    pub rival: Vec<u8>,
     /// The lock's leases in each undisturbed run.
     pub(crate) samples: Vec<Vec<Sample>>,
     /// An estimate of the most workers that want one key at a time. It is 0 if no undisturbed run had a denial.
-    pub(crate) contenders: usize,
+    pub contenders: usize,
     /// Whether it is held while the program holds another key.
     pub(crate) is_concurrent: bool,
     /// Whether its leases cannot be followed, so that only real copies can test it.
@@ -194,7 +194,7 @@ impl Apart {
 
 /// What requests with one signature were seen to do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Usage {
+pub struct Usage {
     pub(crate) acquires: bool,
     pub(crate) arms: bool,
     pub(crate) renews: bool,
@@ -204,7 +204,7 @@ pub(crate) struct Usage {
     pub(crate) stores_result: bool,
     /// The request deletes or stores the key whatever its value is, as the fixtures of tests do.
     pub(crate) is_fixture: bool,
-    pub(crate) has_token: bool,
+    pub has_token: bool,
     pub(crate) needs_cache: bool,
 }
 
@@ -293,7 +293,7 @@ impl Lock {
         self.allowed.iter().any(|allowed| allowed.is_like(hazard))
     }
 
-    pub(crate) fn quorum(&self) -> usize {
+    pub fn quorum(&self) -> usize {
         leasehold_protocol::quorum(self.nodes.len() as u8).into()
     }
 
@@ -405,7 +405,7 @@ impl Lock {
     }
 
     /// If the machine stalls for longer, the run has had a fault that is not in its plan.
-    pub(crate) fn tolerated_stall(&self) -> Micros {
+    pub fn tolerated_stall(&self) -> Micros {
         TOLERATED_STALL.of(self.ttl.unwrap_or(Micros::MAX)).clamp(HARMLESS_STALL, HARMFUL_STALL)
     }
 }

@@ -45,7 +45,7 @@ pub struct Profile {
     /// The digests of the lines that it prints when nothing goes wrong. There may be megabytes of them.
     pub(crate) usual_lines: BTreeSet<u64>,
     /// Loaded before each run, so that no `NOSCRIPT` shifts the count of requests.
-    pub(crate) scripts: BTreeSet<Vec<u8>>,
+    pub scripts: BTreeSet<Vec<u8>>,
     /// The servers on which the program also keeps other keys.
     pub(crate) data_nodes: BTreeSet<usize>,
     /// How long the program gets to give up on a lock that it cannot have.

@@ -9,10 +9,10 @@ use crate::{Fault, Hazard, Plan, Role, Step};
 /// A run with faults, or with several copies.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Play {
-    pub(crate) profile: Profile,
+    pub profile: Profile,
     /// The index of the lock to disturb.
-    pub(crate) lock: usize,
-    pub(crate) plan: Plan,
+    pub lock: usize,
+    pub plan: Plan,
     /// The run ends once it has shown these. Without any, all hazards count.
     pub(crate) wanted: Vec<Hazard>,
     /// Whether the run is in the table of faults. The hazards that are not wanted then count too.
@@ -83,7 +83,7 @@ impl Play {
         long_watch.filter(|time| *time > patience && !ignores_work && self.watches_denial())
     }
 
-    pub(crate) fn undisturbed(profile: &Profile) -> Play {
+    pub fn undisturbed(profile: &Profile) -> Play {
         Play::new(profile, 0, Plan::default())
     }
 }

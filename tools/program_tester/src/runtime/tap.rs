@@ -9,7 +9,7 @@ use leasehold_test_servers::proxy::pairing::Kind;
 use super::proxy::Proxy;
 use super::request::Received;
 use super::wall_clock;
-use crate::measure::traffic::{Exchange, Rival, Traffic};
+use crate::log::traffic::{Exchange, Rival, Traffic};
 
 /// The argument of the `PING` after which no line of `MONITOR` is missing.
 const END: &str = "leasehold-end-of-run";

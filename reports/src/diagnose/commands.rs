@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use leasehold_history::monitor::{Item, Parser, write};
 use leasehold_history::words::key_name;
 use leasehold_history::{Reply, Request};
+use leasehold_program_tester::kept::{self, Exchange};
+use leasehold_program_tester::{Micros, Traffic};
 use leasehold_test_servers::proxy::resp;
 use redis::Value;
-
-use super::traffic::{Exchange, Traffic};
-use crate::log::{self, Micros};
 
 pub(super) type Words = Vec<Vec<u8>>;
 
@@ -41,7 +40,7 @@ impl Command {
 }
 
 /// The word of a command that is the key of a request.
-pub(super) fn key_in<'a>(command: &'a Command, request: &log::Request) -> Option<&'a Vec<u8>> {
+pub(super) fn key_in<'a>(command: &'a Command, request: &kept::Request) -> Option<&'a Vec<u8>> {
     let is_key =
         |word: &&Vec<u8>| key_name(&String::from_utf8_lossy(word), request.database) == request.key;
     command.words.iter().find(is_key)
@@ -49,7 +48,7 @@ pub(super) fn key_in<'a>(command: &'a Command, request: &log::Request) -> Option
 
 /// The commands of a request in the event log that name its key. A transaction may have several.
 pub(super) fn sent_for<'a>(
-    request: &log::Request,
+    request: &kept::Request,
     all: &'a [Command],
 ) -> impl Iterator<Item = &'a Command> {
     all.iter().filter(|command| {

@@ -2,10 +2,9 @@
 
 use leasehold_history::monitor::write;
 use leasehold_history::{Recorder, Reply, Request};
+use leasehold_program_tester::{Micros, Traffic};
 
 use super::commands::{Command, lines};
-use super::traffic::Traffic;
-use crate::log::Micros;
 
 /// The tokens of a test are no secret, and equal ones must have equal hashes on all servers.
 const SALT: u128 = 0;

@@ -1,12 +1,14 @@
-//! The logs that `leasehold test` keeps to measure `diagnose`.
+//! The logs that are made from the runs of `leasehold test` to measure `diagnose`.
 
 use std::fs;
 use std::path::Path;
 
 use leasehold_tests::command::leasehold;
+use leasehold_tests::homemade::homemade_lock;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
-use crate::test_hazards::test_in;
+use crate::program::command;
 
 const PLAN: &str = r#"
 version = 1
@@ -15,6 +17,23 @@ nodes = 1
 lock = "orders:*"
 faults = ["steal renew#1"]
 "#;
+
+/// Plays `plan.toml` against the home-made lock with these arguments, and writes the logs. Returns the exit code of
+/// the test.
+fn replay(folder: &TempDir, arguments: &str) -> i32 {
+    let program = homemade_lock(Path::new(env!("CARGO_TARGET_TMPDIR")));
+    let test = "test --quiet --replay plan.toml --keep-logs logs --".split(' ');
+    let line: Vec<&str> = test.chain([program.as_str()]).chain(arguments.split(' ')).collect();
+    let (code, _) = leasehold(folder.path(), &line).quiet();
+    write_logs(folder);
+    code
+}
+
+fn write_logs(folder: &TempDir) {
+    let output =
+        command(folder.path(), &["logs"]).arg(folder.path().join("logs")).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
 
 fn read(run: &Path, file: &str) -> String {
     fs::read_to_string(run.join(file)).unwrap()
@@ -34,8 +53,7 @@ fn outline(log: &str) -> Vec<String> {
 fn the_logs_of_a_stolen_lock_agree_with_each_other_and_with_the_truth() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("plan.toml"), PLAN).unwrap();
-    let options = ["--replay", "plan.toml", "--keep-logs", "logs"];
-    assert_eq!(test_in(&folder, &options, "steps=8").quiet().0, 0);
+    assert_eq!(replay(&folder, "steps=8"), 0);
     let runs = (0..).map(|run| folder.path().join(format!("logs/{run:03}")));
     let runs: Vec<_> = runs.take_while(|run| run.exists()).collect();
     let truth = |run: &Path| serde_json::from_str::<Value>(&read(run, "truth.json")).unwrap();
@@ -73,7 +91,7 @@ fn the_logs_of_a_stolen_lock_agree_with_each_other_and_with_the_truth() {
     assert!(outline(&recording).join(", ").contains(answered), "{recording}");
 
     fs::remove_dir_all(stolen.join("recording")).unwrap();
-    assert_eq!(leasehold(folder.path(), &["test-logs", "logs"]).quiet().0, 0);
+    write_logs(&folder);
     assert_eq!(read(stolen, "recording/node0.log"), recording);
 }
 
@@ -84,8 +102,7 @@ fn a_request_after_the_release_is_no_trace_of_a_loss_that_a_renewal_has_hidden()
     let plan =
         PLAN.replace("steal", "amnesia").replace("renews_anothers_lock", "release_fails_job");
     fs::write(folder.path().join("plan.toml"), plan).unwrap();
-    let options = ["--replay", "plan.toml", "--keep-logs", "logs"];
-    test_in(&folder, &options, "recreates reads_afterwards steps=8").quiet();
+    replay(&folder, "recreates reads_afterwards steps=8");
     let runs = (0..).map(|run| folder.path().join(format!("logs/{run:03}")));
     let lost = runs.take_while(|run| run.exists()).last().unwrap();
 
@@ -104,8 +121,7 @@ fn the_truth_has_the_expiry_of_a_key_that_a_renewal_has_stored_again() {
     let plan = PLAN.replace(r#""steal renew#1""#, r#""amnesia renew#1", "partition renew#1""#);
     let plan = plan.replace("renews_anothers_lock", "works_after_expiry");
     fs::write(folder.path().join("plan.toml"), plan).unwrap();
-    let options = ["--replay", "plan.toml", "--keep-logs", "logs"];
-    test_in(&folder, &options, "recreates deaf").quiet();
+    replay(&folder, "recreates deaf");
     let runs = (0..).map(|run| folder.path().join(format!("logs/{run:03}")));
     let truths = runs.take_while(|run| run.exists()).map(|run| read(&run, "truth.json"));
     let lost = truths.filter(|truth| truth.contains("partition")).last().unwrap();
@@ -120,8 +136,7 @@ fn the_logs_of_two_copies_go_on_until_the_paused_one_has_released() {
     let plan = "version = 2\nhazard = 'works_after_pause'\nnodes = 1\nlock = 'orders:*'\n\
                 copies = 2\nfaults = ['pause work#1']";
     fs::write(folder.path().join("plan.toml"), plan).unwrap();
-    let options = ["--replay", "plan.toml", "--keep-logs", "logs"];
-    assert_eq!(test_in(&folder, &options, "deaf plain_del no_cleanup steps=20").quiet().0, 1);
+    assert_eq!(replay(&folder, "deaf plain_del no_cleanup steps=20"), 1);
     let truth = |run: &Path| serde_json::from_str::<Value>(&read(run, "truth.json")).unwrap();
     let runs = (0..).map(|run| folder.path().join(format!("logs/{run:03}")));
     let mut runs = runs.take_while(|run| run.exists());

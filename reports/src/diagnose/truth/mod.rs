@@ -10,20 +10,19 @@ mod traces;
 use std::collections::BTreeSet;
 
 use leasehold_history::Cause;
+use leasehold_program_tester::kept::{Events, Key};
+use leasehold_program_tester::{End, Fault, Lock, Log, Micros, Role};
 use serde::Serialize;
 
 use super::LoggedRun;
 use super::commands::Command;
-use crate::log::{End, Events, Key, Log, Micros};
-use crate::profile::Lock;
-use crate::{Fault, Role};
 use overlap::Overlap;
 use storage::{Owner, Stay, Storage};
 use traces::{Looks, Loss};
 
 /// What really happened in a run. A finding is wrong if no fact has its key and its cause.
 #[derive(Clone, Debug, Serialize)]
-pub struct Truth {
+pub(super) struct Truth {
     plan: Vec<String>,
     end: End,
     /// How many the program had.

@@ -1,12 +1,11 @@
 //! The commands by which another instance of the program would have done what the runtime does with `RESTORE`.
 
 use leasehold_history::Reply;
+use leasehold_program_tester::kept::{self, Effect, Events, MS, Rival};
+use leasehold_program_tester::{Lock, Micros, SECOND};
 
 use super::LoggedRun;
 use super::commands::{Command, Words, is, key_in, lines, sent_for};
-use super::traffic::Rival;
-use crate::log::{self, Effect, Events, MS, Micros, SECOND};
-use crate::profile::Lock;
 
 /// The TTL of a rival who stays.
 const DAY: Micros = 86_400 * SECOND;
@@ -28,7 +27,7 @@ pub(super) struct Instance {
 
 impl Instance {
     pub(super) fn find(lock: &Lock, runs: &[LoggedRun<'_>]) -> Result<Instance, String> {
-        let has_dump = |(_, request): &(Micros, &log::Request)| request.dump == lock.rival;
+        let has_dump = |(_, request): &(Micros, &kept::Request)| request.dump == lock.rival;
         let found = runs.iter().find_map(|run| {
             let mut requests = run.log.requests();
             Some((&run.commands, requests.find(has_dump)?.1, requests))

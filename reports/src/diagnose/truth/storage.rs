@@ -1,9 +1,9 @@
 //! What the servers really stored. The ledger has their promises, which outlast a key that is taken away.
 
-use crate::analysis::ledger::{Anomaly, Ledger};
-use crate::log::{Effect, Entry, Event, Key, Log, Micros, NEVER, Request, Token};
-use crate::profile::Lock;
-use crate::{Fault, Role};
+use leasehold_program_tester::kept::{
+    Anomaly, Effect, Entry, Event, Key, Ledger, NEVER, Request, Token,
+};
+use leasehold_program_tester::{Fault, Lock, Log, Micros, Role};
 
 /// Whose a key or a request is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

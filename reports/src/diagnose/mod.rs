@@ -1,52 +1,32 @@
-//! Logs of runs, each with what really happened, to measure `diagnose` against. No I/O.
+//! Logs of runs, each with what really happened, to measure `diagnose` against. `.ci/diagnose` scores them.
 //!
 //! `commands` joins the program's commands with the lines of `MONITOR`, `rival` adds those of the rival,
 //! and `write` makes logs of them. `truth` tells what happened, and whether a log can show it. For that, `merge`
-//! tells the tokens of several copies apart.
+//! tells the tokens of several copies apart. Only `folders` does I/O.
 
 mod commands;
+mod folders;
 mod merge;
 mod rival;
-pub(crate) mod traffic;
 mod truth;
 mod write;
 
 use std::borrow::Cow;
 
-use serde::{Deserialize, Serialize};
+use leasehold_program_tester::kept::with_roles;
+use leasehold_program_tester::{KeptRun, Log, Play, Profile};
 
-use crate::inference::with_roles;
-use crate::{Log, Play, Profile};
 use commands::Command;
-pub use truth::Truth;
-
-/// All that is kept of one run.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct KeptRun {
-    /// `None` for a run from which the program was learned.
-    pub play: Option<Play>,
-    /// With its traffic.
-    #[serde(rename = "trace", with = "crate::log::by_copy")]
-    pub log: Log,
-}
-
-impl KeptRun {
-    /// The event log as it would be if no logs were kept, so that keeping them changes no verdict.
-    pub fn into_log(mut self) -> Log {
-        if let Some(end) = self.log.traffic.take().and_then(|traffic| traffic.overtime_from) {
-            self.log.truncate(end);
-        }
-        self.log
-    }
-}
+pub(crate) use folders::write_logs;
+use truth::Truth;
 
 /// What is made of a [`KeptRun`].
 #[derive(Clone, Debug)]
-pub struct RunLogs {
+struct RunLogs {
     /// The path of each log in the run's folder, and its text.
-    pub files: Vec<(String, String)>,
+    files: Vec<(String, String)>,
     /// What really happened.
-    pub truth: Truth,
+    truth: Truth,
 }
 
 /// A run with the roles of its requests, and with its commands.
@@ -63,7 +43,7 @@ struct LoggedRun<'a> {
 ///
 /// # Errors
 /// What keeps the logs from being complete.
-pub fn logs(learned: &Profile, kept: &[KeptRun]) -> Result<Vec<RunLogs>, String> {
+fn logs(learned: &Profile, kept: &[KeptRun]) -> Result<Vec<RunLogs>, String> {
     let runs = kept.iter().map(|KeptRun { play, log: original }| {
         let commands = commands::of(original.traffic.as_ref().ok_or("a run has no traffic")?)?;
         let log = match play {

@@ -5,9 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::log::{Entry, Event, Key, Log, Request, Token, tokens};
-use crate::profile::Lock;
-use crate::{MAX_COPIES, Role};
+use leasehold_program_tester::kept::{Entry, Event, Key, Request, Token, tokens};
+use leasehold_program_tester::{Lock, Log, MAX_COPIES, Role};
 
 pub(super) fn merged(locks: &[Lock], log: &Log) -> Log {
     let mut entries = log.entries.clone();

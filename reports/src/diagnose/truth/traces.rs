@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use leasehold_history::Reply;
+use leasehold_program_tester::Role;
+use leasehold_program_tester::kept::{Effect, tokens};
 use serde::Serialize;
 
 use super::Scene;
 use super::storage::{Ending, Owner, Ran, Stay, Storage};
-use crate::Role;
-use crate::log::{Effect, tokens};
-use crate::measure::commands::{Command, is, sent_for};
+use crate::diagnose::commands::{Command, is, sent_for};
 
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Loss {

@@ -1,53 +1,53 @@
-//! What the servers and the proxy have seen of a run, word for word. `logs` makes logs of it.
+//! What the servers and the proxy have seen of a run, word for word. `leasehold-reports` makes logs of it.
 
 use serde::{Deserialize, Serialize};
 
-use crate::log::Micros;
+use super::Micros;
 
 /// All its times are since 1970, on the clock that the servers read too.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Traffic {
     /// The start of the run.
-    pub(crate) epoch: Micros,
+    pub epoch: Micros,
     /// The end of the run.
-    pub(crate) until: Micros,
+    pub until: Micros,
     /// When it would have ended if no logs were kept, unless it did. From the start of the run.
-    pub(crate) overtime_from: Option<Micros>,
+    pub overtime_from: Option<Micros>,
     /// For each server, the lines of `MONITOR` without the probes. They have one name for all clients.
-    pub(crate) monitors: Vec<Vec<String>>,
+    pub monitors: Vec<Vec<String>>,
     /// In the order in which they were sent.
-    pub(crate) exchanges: Vec<Exchange>,
-    pub(crate) rivals: Vec<Rival>,
+    pub exchanges: Vec<Exchange>,
+    pub rivals: Vec<Rival>,
 }
 
 /// A command of the program that was passed to a server, or answered in its place.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Exchange {
-    pub(crate) node: usize,
+pub struct Exchange {
+    pub node: usize,
     /// Its sender, counted from 0.
     #[serde(default)]
-    pub(crate) copy: usize,
+    pub copy: usize,
     /// The number of its connection among those of that copy.
-    pub(crate) link: u32,
-    pub(crate) database: u32,
-    pub(crate) words: Vec<Vec<u8>>,
+    pub link: u32,
+    pub database: u32,
+    pub words: Vec<Vec<u8>>,
     /// As in the event log's `Request`, from the start of the run.
-    pub(crate) arrived: Micros,
-    pub(crate) sent: Micros,
+    pub arrived: Micros,
+    pub sent: Micros,
     /// When it came, and its bytes.
-    pub(crate) reply: Option<(Micros, Vec<u8>)>,
+    pub reply: Option<(Micros, Vec<u8>)>,
     /// Whether the server has never seen it.
-    pub(crate) is_faked: bool,
+    pub is_faked: bool,
 }
 
 /// A key that was restored for a rival.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Rival {
-    pub(crate) node: usize,
-    pub(crate) database: u32,
-    pub(crate) key: Vec<u8>,
-    pub(crate) came: Micros,
+pub struct Rival {
+    pub node: usize,
+    pub database: u32,
+    pub key: Vec<u8>,
+    pub came: Micros,
     /// Only a rival that holds the lock for a moment leaves.
-    pub(crate) left: Option<Micros>,
-    pub(crate) is_brief: bool,
+    pub left: Option<Micros>,
+    pub is_brief: bool,
 }

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use leasehold_history::Cause;
+use leasehold_program_tester::kept::{Effect, NEVER};
+use leasehold_program_tester::{End, Micros, Role};
 
 use super::storage::{Ending, Owner, Ran, Stay};
 use super::{Fact, Scene};
-use crate::Role;
-use crate::log::{Effect, End, Micros, NEVER};
-use crate::measure::commands::is;
+use crate::diagnose::commands::is;
 
 /// A hold of more TTLs is long.
 const LONG_HOLD: Micros = 2;

@@ -1,11 +1,11 @@
 //! Which leases ended before their release, and why.
 
 use leasehold_history::Cause;
+use leasehold_program_tester::kept::{Effect, Entry, Event, MS, NEVER};
+use leasehold_program_tester::{Fault, Micros, Role};
 
 use super::storage::{Ending, Owner, Ran, Stay};
 use super::{Fact, Scene};
-use crate::log::{Effect, Entry, Event, MS, Micros, NEVER};
-use crate::{Fault, Role};
 
 /// In the millisecond of a grant, a renewal sets the TTL that the key has.
 const SAME_TTL: Micros = 20 * MS;

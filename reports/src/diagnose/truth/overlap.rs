@@ -1,12 +1,8 @@
 //! Whether two copies have worked at once, and whether the late one came back to a server.
 
+use leasehold_program_tester::kept::{Effect, Events, Key, Lease, Run, Stretch};
+use leasehold_program_tester::{Log, Micros, Play, Role};
 use serde::Serialize;
-
-use crate::analysis::Run;
-use crate::analysis::ledger::Lease;
-use crate::analysis::overlap::Stretch;
-use crate::log::{Effect, Events, Key, Log, Micros};
-use crate::{Play, Role};
 
 /// The first time that two copies worked at once, by the rule of `test`.
 #[derive(Clone, Debug, Serialize)]
