@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use super::Coverage;
 use super::draw::{Lock, Stream};
 use super::failure::Failure;
 use super::fault::{DATA_SERVER, End, Fault, Injected, Kind, Trigger};
@@ -15,7 +16,6 @@ use super::requests::{ByKind, RequestKind, Sent, by_kind};
 use super::run::Outcome;
 use super::search::Search;
 use super::table::{Column, Columns, Until};
-use super::{Coverage, Sim, TestResult};
 use crate::testing::rng::Rng;
 
 /// The runs without faults of so many seeds give the table its rows. They are the same for every range of seeds.
@@ -34,8 +34,8 @@ struct Played {
 }
 
 /// What the aimed runs of one seed share.
-struct Aiming<'a, F> {
-    search: &'a Search<F>,
+struct Aiming<'a> {
+    search: &'a Search,
     seed: u64,
     limits: Limits<'a>,
     columns: Columns,
@@ -43,7 +43,7 @@ struct Aiming<'a, F> {
     coverage: &'a mut Coverage,
 }
 
-impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
+impl Search {
     pub(super) fn play_aimed(
         &self,
         seed: u64,
@@ -68,7 +68,7 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
     }
 }
 
-impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Aiming<'_, F> {
+impl Aiming<'_> {
     fn play(&mut self, calm: &Outcome, kinds: &ByKind) -> Result<(), Failure> {
         let rows = self.search.rows();
         let Some(cell) = self.columns.cell(self.seed, rows.len().max(1)) else { return Ok(()) };

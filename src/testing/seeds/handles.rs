@@ -13,6 +13,7 @@ use tokio::time::sleep;
 use super::processes::Instance;
 use super::run::Run;
 use super::tasks::Owner;
+use super::user_code::{Main, RestartableMain, Task};
 use super::{Observer, TestResult};
 use crate::{Builder, Client, ConnectError};
 
@@ -47,6 +48,10 @@ impl Sim {
         R: Future<Output = TestResult<T>> + Send + 'static,
         T: Send + 'static,
     {
+        self.start_process(Box::new(|process| Box::pin(main(process))))
+    }
+
+    fn start_process<T: Send + 'static>(&self, main: Main<'static, T>) -> JoinHandle<T> {
         let (run, instance) = (Arc::clone(&self.run), self.run.add_process(false));
         let start_delay = self.start_delay();
         self.run.spawn(async move {
@@ -69,6 +74,13 @@ impl Sim {
         R: Future<Output = TestResult<T>> + Send + 'static,
         T: Send + 'static,
     {
+        self.start_restartable_process(Box::new(move |process| Box::pin(main(process))))
+    }
+
+    fn start_restartable_process<T: Send + 'static>(
+        &self,
+        mut main: RestartableMain<T>,
+    ) -> JoinHandle<T> {
         let (run, mut instance) = (Arc::clone(&self.run), self.run.add_process(true));
         let start_delay = self.start_delay();
         self.run.spawn(async move {
@@ -77,7 +89,7 @@ impl Sim {
                 let downtime = tokio::select! {
                     biased;
                     Ok(downtime) = run.allow_kill(instance.process) => downtime,
-                    result = run_main(&run, &instance, &mut main) => return result,
+                    result = run_main(&run, &instance, Box::new(&mut main)) => return result,
                 };
                 sleep(downtime).await;
                 instance = run.start_again(&instance);
@@ -95,6 +107,10 @@ impl Sim {
         &self,
         task: impl Future<Output = TestResult<T>> + Send + 'static,
     ) -> JoinHandle<T> {
+        self.start_task(Box::pin(task))
+    }
+
+    fn start_task<T: Send + 'static>(&self, task: Task<T>) -> JoinHandle<T> {
         let run = Arc::clone(&self.run);
         self.run.spawn(async move { run.watch(Owner::Test, task).await })
     }
@@ -146,10 +162,7 @@ impl Sim {
 }
 
 /// Connects the client of an instance, and then runs `main` as its main task.
-async fn run_main<R, T>(run: &Arc<Run>, instance: &Instance, main: impl FnOnce(Process) -> R) -> T
-where
-    R: Future<Output = TestResult<T>>,
-{
+async fn run_main<T>(run: &Arc<Run>, instance: &Instance, main: Main<'_, T>) -> T {
     let builder = run.seeds.client.simulated(&instance.host, Observer::new(run, instance));
     let client = connect(builder).await;
     let main = async {
@@ -247,6 +260,10 @@ impl Process {
         &self,
         task: impl Future<Output = TestResult<T>> + Send + 'static,
     ) -> JoinHandle<T> {
+        self.start_task(Box::pin(task))
+    }
+
+    fn start_task<T: Send + 'static>(&self, task: Task<T>) -> JoinHandle<T> {
         let (run, Instance { process, host, .. }) = (Arc::clone(&self.run), self.instance.clone());
         let task =
             self.run.spawn(async move { host.run(run.watch(Owner::Process(process), task)).await });

@@ -43,6 +43,7 @@ mod tasks;
 #[cfg(test)]
 mod tests;
 mod texts;
+mod user_code;
 mod variables;
 mod waits;
 mod watchdog;
@@ -60,6 +61,7 @@ pub(crate) use observer::{Observer, Watcher};
 pub(crate) use run::refuses_real_client;
 use search::Search;
 pub use settings::Seeds;
+use user_code::Test;
 use variables::Variables;
 
 const REAL_CLOCK: &str = "note: the wall clock was real, so nothing became due by `SystemTime`; \
@@ -111,13 +113,18 @@ pub type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 /// It also panics if the settings or the variables are invalid, or
 /// if nothing was tested, as when no lock was acquired or the data server lacks a command.
 #[track_caller]
-#[expect(clippy::panic, reason = "a result could be ignored, and the test would pass")]
-#[expect(clippy::print_stdout, reason = "the test runner captures it")]
 pub fn simulate<F, R>(seeds: Seeds, test: F) -> Coverage
 where
     F: Fn(Sim) -> R + Send + 'static,
     R: Future<Output = TestResult>,
 {
+    check_and_report(seeds, Test::new(test))
+}
+
+#[track_caller]
+#[expect(clippy::panic, reason = "a result could be ignored, and the test would pass")]
+#[expect(clippy::print_stdout, reason = "the test runner captures it")]
+fn check_and_report(seeds: Seeds, test: Test) -> Coverage {
     let variables = Variables::read();
     let coverage = match check(seeds, Some(&variables), test) {
         Ok(coverage) => coverage,
@@ -143,11 +150,7 @@ where
     coverage
 }
 
-fn check<F, R>(seeds: Seeds, variables: Option<&Variables>, test: F) -> Result<Coverage, Failure>
-where
-    F: Fn(Sim) -> R + Send + 'static,
-    R: Future<Output = TestResult>,
-{
+fn check(seeds: Seeds, variables: Option<&Variables>, test: Test) -> Result<Coverage, Failure> {
     let config = seeds.validate()?;
     let mut pins = seeds.parse_pins()?;
     let range = variables.map(Variables::range).transpose()?.flatten();

@@ -6,7 +6,6 @@ use super::limits::Limits;
 use super::requests::{RequestKind, kinds};
 use super::run::Outcome;
 use super::search::Search;
-use super::{Sim, TestResult};
 
 /// An edit shifts the timing of a test, so a pin is played in so many seeds, starting with its own.
 const SEEDS_PER_PIN: u64 = 12;
@@ -154,15 +153,15 @@ pub(super) struct PinnedRun {
 }
 
 /// One seed of a test, in which pinned faults can be played.
-pub(super) struct Stage<'a, F> {
-    pub(super) search: &'a Search<F>,
+pub(super) struct Stage<'a> {
+    pub(super) search: &'a Search,
     pub(super) seed: u64,
     pub(super) limits: Limits<'a>,
 }
 
-impl<'a, F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Stage<'a, F> {
+impl<'a> Stage<'a> {
     /// `None` if the seed takes no lock.
-    pub(super) fn new(search: &'a Search<F>, seed: u64, calm: &'a Outcome) -> Option<Self> {
+    pub(super) fn new(search: &'a Search, seed: u64, calm: &'a Outcome) -> Option<Self> {
         let lock = search.lock_of(calm);
         let limits = Limits::new(&search.seeds, &search.config, lock, calm)?;
         Some(Stage { search, seed, limits })
@@ -254,7 +253,7 @@ pub(super) enum PinResult {
     Missed,
 }
 
-impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
+impl Search {
     pub(super) fn play_pin(&self, pin: &Pin) -> PinResult {
         let mut result = PinResult::Missed;
         for step in 0..SEEDS_PER_PIN {

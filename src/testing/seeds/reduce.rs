@@ -11,7 +11,6 @@ use super::requests::by_kind;
 use super::run::Outcome;
 use super::search::Search;
 use super::table::{Columns, Until};
-use super::{Sim, TestResult};
 use crate::testing::Direction;
 
 /// The most runs that are spent on finding fewer faults, and again on making those smaller.
@@ -28,7 +27,7 @@ pub(super) struct Reduced {
     pub(super) pin: Option<Pin>,
 }
 
-impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
+impl Search {
     pub(super) fn reduce(
         &self,
         seed: u64,
@@ -89,13 +88,13 @@ fn subsets<T: Clone>(faults: &[T]) -> Vec<Vec<T>> {
     alone.chain(all_but_one.filter(|_| faults.len() > 2)).collect()
 }
 
-struct Reducer<'a, F> {
-    stage: Stage<'a, F>,
+struct Reducer<'a> {
+    stage: Stage<'a>,
     is_same: &'a dyn Fn(&Problem) -> bool,
     runs_left: Cell<usize>,
 }
 
-impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Reducer<'_, F> {
+impl Reducer<'_> {
     fn is_like(&self, run: &PinnedRun) -> bool {
         run.is_whole && run.outcome.problem.as_ref().is_some_and(self.is_same)
     }

@@ -22,7 +22,7 @@ use super::search::Search;
 use super::tasks::{Owner, Tasks};
 use super::watchdog::Progress;
 use super::work::{Work, WorkCount};
-use super::{Seeds, Sim, TestResult, clocks};
+use super::{Seeds, Sim, clocks};
 use crate::testing::injector::Injector;
 use crate::testing::rng::Rng;
 use crate::testing::{Nodes, network, panics};
@@ -119,7 +119,7 @@ pub(super) struct State {
     pub(super) problem: Option<Problem>,
 }
 
-impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
+impl Search {
     pub(super) fn run(&self, seed: u64, lock: Lock, faults: &[Fault]) -> Outcome {
         let run = || self.run_on_this_thread(seed, lock, faults);
         let outcome =
@@ -148,7 +148,8 @@ impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
         let runtime = builder.build().expect("a runtime needs at most a few open files");
         let run = runtime.block_on(async { Arc::new(self.start(seed, lock, faults)) });
         CURRENT.set(Arc::downgrade(&run));
-        let begin = || self.test.lock().unwrap_or_else(PoisonError::into_inner)(Sim::new(&run));
+        let begin =
+            || self.test.lock().unwrap_or_else(PoisonError::into_inner).begin(Sim::new(&run));
         let mut test = Box::pin(run.watch(Owner::Test, async { begin().await }));
         let (mut outcome, panics) =
             panics::collect_with_alarm(&run.failed, || runtime.block_on(run.complete(&mut test)));

@@ -12,8 +12,9 @@ use super::limits::Limits;
 use super::pin::{Pin, PinResult};
 use super::requests::RequestKind;
 use super::run::Outcome;
+use super::user_code::Test;
 use super::watchdog::Progress;
-use super::{Coverage, Seeds, Sim, TestResult, clocks, draw};
+use super::{Coverage, Seeds, clocks, draw};
 use crate::protocol::Config;
 
 /// How often a failure must recur. One that depends on the toss of a coin does so once in 1,024 times.
@@ -22,12 +23,12 @@ const REPETITIONS: usize = 10;
 /// So many seeds show whether a test ever takes the client of a process.
 const SURVEYED_SEEDS: u64 = 20;
 
-pub(super) struct Search<F> {
+pub(super) struct Search {
     pub(super) seeds: Seeds,
     pub(super) config: Config,
     pub(super) progress: Arc<Progress>,
     /// Runs may have threads of their own.
-    pub(super) test: Mutex<F>,
+    pub(super) test: Mutex<Test>,
     pub(super) has_seeded_clocks: bool,
     uses_client: OnceLock<bool>,
     /// The rows of the [table](super::table), in their order.
@@ -36,8 +37,8 @@ pub(super) struct Search<F> {
     pub(super) sockets: Arc<super::sockets::Sockets>,
 }
 
-impl<F: Fn(Sim) -> R + Send, R: Future<Output = TestResult>> Search<F> {
-    pub(super) fn new(seeds: Seeds, config: Config, progress: Arc<Progress>, test: F) -> Search<F> {
+impl Search {
+    pub(super) fn new(seeds: Seeds, config: Config, progress: Arc<Progress>, test: Test) -> Search {
         Search {
             seeds,
             config,

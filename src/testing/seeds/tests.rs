@@ -29,6 +29,7 @@ use tokio::time::sleep;
 use super::draw::Lock;
 use super::failure::Problem;
 use super::limits::Limits;
+use super::user_code::TestFn;
 use super::*;
 use crate::{Client, Lease};
 
@@ -40,6 +41,14 @@ const fn ms(count: u64) -> Duration {
 fn seeds(count: u64) -> Seeds {
     let client = Client::builder().ttl(ms(400)).max_ttl(ms(400));
     Seeds::new(0..count).client(client).time_limit(ms(20_000))
+}
+
+fn check(
+    seeds: Seeds,
+    variables: Option<&Variables>,
+    test: impl TestFn,
+) -> Result<Coverage, Failure> {
+    super::check(seeds, variables, Test::new(test))
 }
 
 #[track_caller]
@@ -217,7 +226,7 @@ fn faults_are_spread_over_short_and_long_work() {
             Ok(process.await?)
         };
         let config = seeds.validate().unwrap();
-        let search = Search::new(seeds, config, Arc::default(), test);
+        let search = Search::new(seeds, config, Arc::default(), Test::new(test));
         let calm = search.run(0, Lock::Client, &[]);
         let limits = Limits::new(&search.seeds, &search.config, Lock::Client, &calm).unwrap();
         let faults = |seed| draw::faults(seed, &limits);

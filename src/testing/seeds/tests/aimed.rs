@@ -34,7 +34,7 @@ pub(super) async fn take_turns(sim: Sim) -> TestResult {
 #[test]
 fn a_held_request_is_let_go_at_the_event_of_its_column() {
     let config = seeds(1).validate().unwrap();
-    let search = Search::new(seeds(1), config, Arc::default(), take_turns);
+    let search = Search::new(seeds(1), config, Arc::default(), Test::new(take_turns));
     for seed in 0..10 {
         let calm = search.run(seed, Lock::Client, &[]);
         let limits = Limits::new(&search.seeds, &search.config, Lock::Other, &calm).unwrap();
@@ -118,7 +118,7 @@ fn ends_as_aimed<R: Future<Output = TestResult>>(
     column: Column,
 ) -> bool {
     let config = seeds(1).validate().unwrap();
-    let search = Search::new(seeds(1), config, Arc::default(), test);
+    let search = Search::new(seeds(1), config, Arc::default(), Test::new(test));
     let calm = search.run(0, Lock::Client, &[]);
     let limits = Limits::new(&search.seeds, &search.config, Lock::Client, &calm).unwrap();
     let number = calm.sent.iter().position(|sent| &*sent.name == name).unwrap();
@@ -169,7 +169,7 @@ fn the_grant_of_another_lock_does_not_end_the_hold_of_a_release() {
 #[test]
 fn only_a_sender_that_gives_up_has_a_timeout() {
     let config = seeds(1).validate().unwrap();
-    let search = Search::new(seeds(1), config, Arc::default(), write_under::<true>);
+    let search = Search::new(seeds(1), config, Arc::default(), Test::new(write_under::<true>));
     let calm = search.run(0, Lock::Client, &[]);
     let limits = Limits::new(&search.seeds, &search.config, Lock::Client, &calm).unwrap();
     let number = calm.sent.iter().position(|sent| !sent.is_from_client()).unwrap();
@@ -188,8 +188,11 @@ fn the_timeout_of_leaseholds_client_is_that_of_the_lock() {
         Ok(sim.process(lock).await.map(drop)?)
     };
     let config = Seeds::new(0..1).validate().unwrap();
-    let calm =
-        Search::new(Seeds::new(0..1), config, Arc::default(), test).run(0, Lock::Client, &[]);
+    let calm = Search::new(Seeds::new(0..1), config, Arc::default(), Test::new(test)).run(
+        0,
+        Lock::Client,
+        &[],
+    );
     assert_eq!(calm.sent[0].timeout_ms, Some(25));
 }
 
@@ -227,7 +230,7 @@ fn the_hold_of_a_request_does_not_cancel_that_of_an_earlier_reply() {
         Ok(process.await?)
     };
     let config = seeds(1).validate().unwrap();
-    let search = Search::new(seeds(1), config, Arc::default(), test);
+    let search = Search::new(seeds(1), config, Arc::default(), Test::new(test));
     let calm = search.run(0, Lock::Client, &[]);
     let limits = Limits::new(&search.seeds, &search.config, Lock::Other, &calm).unwrap();
     let hold = |number, direction, lasts_ms| {

@@ -33,7 +33,7 @@ fn a_process_whose_client_a_plain_task_uses_is_not_paused() {
 
     let seeds = seeds(1).long_pauses(true);
     let config = seeds.validate().unwrap();
-    let search = Search::new(seeds, config, Arc::default(), test);
+    let search = Search::new(seeds, config, Arc::default(), Test::new(test));
     let injected = (0..40).flat_map(|seed| {
         let calm = search.run(seed, Lock::Client, &[]);
         let limits = Limits::new(&search.seeds, &search.config, Lock::Client, &calm).unwrap();
