@@ -2,7 +2,6 @@
 //! timeout fires after the same time in the middle of the work too, so a further run shows which it is.
 
 use super::Campaign;
-use super::runner::Player;
 use crate::guesses::thresholds::OUTPUT_LAG;
 use crate::log::Micros;
 use crate::oracles::hang_up::time_awaited;
@@ -10,7 +9,7 @@ use crate::oracles::judgement::Judgement;
 use crate::profile::play::Play;
 use crate::{Fault, Plan, Profile, Role, Step};
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Makes a run void that rests on a cancelled renewal, if a timeout may explain the hang-up.
     pub(super) fn rule_out_timeout(&self, play: &Play, judgement: &mut Judgement) {
         if judgement.cancelled_after.is_some_and(|wait| !self.awaits_renewal_beyond(wait, play)) {

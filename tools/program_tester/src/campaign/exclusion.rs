@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::Campaign;
 use super::choice::first;
 use super::parallel::in_parallel;
-use super::runner::Player;
 use super::together::plan_for_copies;
 use crate::guesses::thresholds::SLOW_START;
 use crate::inference::exclusion::{clears_lock, exclusion, has_passed_on, wipes};
@@ -63,7 +62,7 @@ fn short_work(profile: &Profile) -> Option<Refusal> {
     (longest_job < needed).then_some(Refusal::ShortWork(needed))
 }
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Tests with two copies whether a lock keeps the second out. That is done for each lock under test that has work.
     /// If none has, the first stands for all. If a lock without a TTL keeps the second out, one more run kills its
     /// holder to see whether the key passes on.

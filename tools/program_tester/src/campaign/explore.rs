@@ -4,7 +4,7 @@
 use super::Campaign;
 use super::follow_ups::extended;
 use super::parallel::in_parallel;
-use super::runner::{Player, Progress};
+use super::runner::Progress;
 use super::scenarios::Scenario;
 use super::table::servers_to_disturb;
 use super::tally::Tally;
@@ -13,7 +13,7 @@ use crate::oracles::requirements::Program;
 use crate::results::Explored;
 use crate::{Answer, Fault, Profile, Role, Share, Step};
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Adds the plans of up to `depth` faults to the scenarios that were `played`. The table is the first level, apart
     /// from the faults that are no answers. Only the first row of each kind of request is explored.
     pub(super) fn explore(

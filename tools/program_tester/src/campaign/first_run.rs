@@ -1,13 +1,12 @@
 //! The first run, which shows whether the program's client works with plain servers.
 
 use super::Campaign;
-use super::runner::Player;
 use crate::{Deployment, End, Log, Pose};
 
 /// A program with several primaries may miss one more name in each run.
 const RUNS_FOR_NAMES: usize = 4;
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Runs the program for the first time, and finds out whether the servers must pose as a cluster or a Sentinel.
     /// Unless the user has said so, they begin as plain servers. Some clients only ask about the topology and then use
     /// any server, so a pose that we have guessed is kept only if the client asks for it and gets further with it, or

@@ -7,7 +7,6 @@ use leasehold_history::Severity;
 
 use super::Campaign;
 use super::parallel::in_parallel;
-use super::runner::Player;
 use super::scenarios::Scenario;
 use super::tally::{ROUNDS, Tally};
 use crate::{Finding, Form, Hazard, Profile};
@@ -24,7 +23,7 @@ fn kind(hazard: Hazard, finding: &Finding) -> Kind {
     Kind { hazard, is_allowed: finding.is_allowed, is_error: finding.severity == Severity::Error }
 }
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// A cell's finding is confirmed unless its kind is found already: first in the best cell, and if it does not recur
     /// there, in the others. That of another scenario is also confirmed if it follows a likelier event. For example, two
     /// holders after a SIGTERM are still confirmed if the known ones need a long pause.

@@ -4,7 +4,6 @@
 //! job stops at once. But if the pause has come before the renewer set its timer, the job works on for a whole interval.
 
 use super::Campaign;
-use super::runner::Player;
 use super::scenarios::Scenario;
 use super::tally::Tally;
 use crate::results::{Outcome, Results, Verdict};
@@ -12,7 +11,7 @@ use crate::{Fault, Hazard, Lock, Plan, Profile, Role, Step};
 
 const HAZARD: Hazard = Hazard::WorksAfterPause;
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Plays a pause again whose late work has not recurred, and leaves the renewal after it without an answer. The race
     /// then makes no difference, so the new plan also replays reliably. If it shows nothing, the verdict stays.
     pub(super) fn confirm_with_late_renewer(

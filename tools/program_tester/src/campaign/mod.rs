@@ -15,6 +15,7 @@ mod late_renewer;
 mod next_run;
 mod optional;
 pub(crate) mod parallel;
+mod player;
 mod playing;
 mod progress;
 mod prolonged;
@@ -51,8 +52,10 @@ use crate::oracles::requirements::Program;
 use crate::profile::play::Play;
 use crate::results::{Outcome, Refusal, Results, Scope, Verdict};
 use crate::{Allowance, Growing, Harness, Hazard, PlanFile, Profile};
+pub use player::Player;
+use player::{AnyPlayer, ErrorKeeper};
+pub use runner::Progress;
 use runner::Runner;
-pub use runner::{Player, Progress};
 use tally::{Tally, interrupted};
 
 /// What to test, and how.
@@ -120,22 +123,33 @@ pub fn test_if<P: Player>(
     options: &Options,
     is_suitable: &dyn Fn(&Profile) -> bool,
 ) -> Result<Results, P::Error> {
+    let player = ErrorKeeper::new(player);
+    let results = play_campaign(&player, options, is_suitable);
+    player.finish()?;
+    Ok(results)
+}
+
+fn play_campaign(
+    player: &dyn AnyPlayer,
+    options: &Options,
+    is_suitable: &dyn Fn(&Profile) -> bool,
+) -> Results {
     let campaign = Campaign::new(player, options);
     let results = campaign.run(is_suitable);
     let grown_patience = Some(campaign.runner.patience()).filter(|it| *it > options.patience);
     let timeout = campaign.runner.timeout();
     let hindrances = runner::locked(&campaign.runner.hindrances).clone();
-    Ok(Results { grown_patience, timeout, hindrances, runs: campaign.runner.finish()?, ..results })
+    Results { grown_patience, timeout, hindrances, runs: campaign.runner.finish(), ..results }
 }
 
 /// One test of one program, with all its runs.
-pub(crate) struct Campaign<'a, P: Player> {
-    pub(crate) runner: Runner<'a, P>,
+pub(crate) struct Campaign<'a> {
+    pub(crate) runner: Runner<'a>,
     pub(crate) options: &'a Options,
 }
 
-impl<'a, P: Player> Campaign<'a, P> {
-    fn new(player: &'a P, options: &'a Options) -> Self {
+impl<'a> Campaign<'a> {
+    fn new(player: &'a dyn AnyPlayer, options: &'a Options) -> Self {
         Campaign { runner: Runner::new(player, options), options }
     }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::Campaign;
-use super::runner::Player;
 use crate::analysis::Run;
 use crate::inference::with_roles;
 use crate::log::{Admission, Event, Events, Log};
@@ -21,7 +20,7 @@ pub(super) fn locks_with_left_keys(profile: &Profile, log: &Log) -> BTreeSet<usi
     suspicious_keys(&Run::new(&play, &log)).map(|key| key.lease.lock).collect()
 }
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// If the undisturbed runs have left such keys, notes in the profile which of them keep a second run out. A
     /// cached result does not: the next run reads it, and never asks for the lock.
     pub(super) fn try_next_run(&self, logs: &[Log], profile: &mut Profile) {

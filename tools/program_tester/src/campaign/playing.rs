@@ -6,7 +6,7 @@ use super::parallel::{both, in_parallel};
 use super::progress::News;
 use super::recovery::without_failing_the_test;
 use super::rivals::{refute_rivals, rests_on_rival, stale_rival};
-use super::runner::{Player, Progress};
+use super::runner::Progress;
 use super::scenarios::{Scenario, agenda};
 use super::tally::{ROUNDS, Tally};
 use super::{Campaign, Task};
@@ -19,7 +19,7 @@ use crate::{Answer, Experiment, Fault, Hazard, Profile, Role, Share};
 /// If jobs vary in length, a defect may show only in some undisturbed runs. This many further ones are played then.
 const MORE_UNDISTURBED: usize = 4;
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Plays the scenarios of all locks under test, and adds their outcomes and those of the `undisturbed` runs to the
     /// results. Some findings can be judged only once all scenarios have ended, because real copies in one scenario may
     /// overrule what an imitated rival has shown in another.

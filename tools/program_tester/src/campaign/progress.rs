@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use leasehold_history::Severity;
 
 use super::rivals::{may_be_fenced, rests_on_rival};
-use super::runner::{Player, Progress, locked};
+use super::runner::{Progress, locked};
 use super::scenarios::{Scenario, agenda};
 use super::tally::Tally;
 use super::{Campaign, Task};
@@ -17,7 +17,7 @@ use crate::results::allowance::is_allowed;
 use crate::results::{Outcome, Results, Scope, Verdict};
 use crate::{Fault, Finding, Hazard, Profile};
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Tells the user at once of a finding that has recurred. With `--fail-fast`, an error also ends the test.
     pub(super) fn announce(&self, hazard: Hazard, finding: &Finding) {
         let outcome = Outcome::seen(finding.clone(), 2, 2);
@@ -79,8 +79,8 @@ impl<P: Player> Campaign<'_, P> {
 }
 
 /// Announces each hazard once, as soon as its finding is expected to stand.
-pub(super) struct News<'a, P: Player> {
-    campaign: &'a Campaign<'a, P>,
+pub(super) struct News<'a> {
+    campaign: &'a Campaign<'a>,
     profile: &'a Profile,
     state: Mutex<State>,
 }
@@ -97,8 +97,8 @@ struct State {
     found: BTreeMap<(Hazard, usize, bool), Finding>,
 }
 
-impl<'a, P: Player> News<'a, P> {
-    pub(super) fn new(campaign: &'a Campaign<'a, P>, profile: &'a Profile) -> Self {
+impl<'a> News<'a> {
+    pub(super) fn new(campaign: &'a Campaign<'a>, profile: &'a Profile) -> Self {
         News { campaign, profile, state: Mutex::default() }
     }
 
@@ -145,6 +145,7 @@ impl<'a, P: Player> News<'a, P> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::campaign::player::ErrorKeeper;
     use crate::profile::Source;
     use crate::simulation::Program;
     use crate::{Lock, Plan, Role, Step, Timeline};
@@ -152,7 +153,8 @@ mod tests {
     #[test]
     fn a_lock_without_fencing_does_not_end_the_test_at_the_late_work_under_another() {
         let program = Program::new("").with(|it| it.options.fails_fast = true);
-        let campaign = Campaign::new(&program, &program.options);
+        let player = ErrorKeeper::new(&program);
+        let campaign = Campaign::new(&player, &program.options);
         let lock =
             Lock { source: Source::Named, exclusion: Exclusion::Excluded, ..Lock::default() };
         let profile = Profile { locks: vec![lock; 2], ..Profile::default() };

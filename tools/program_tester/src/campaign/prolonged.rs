@@ -4,7 +4,6 @@
 //! Subtracting the stalls instead could accuse a correct program, which may have worked during them.
 
 use super::Campaign;
-use super::runner::Player;
 use super::tally::ROUNDS;
 use crate::Profile;
 use crate::analysis::activity::Activity;
@@ -13,7 +12,7 @@ use crate::guesses::thresholds::{BEAT, BRIEF_LEASE, EMPTY_LEASE};
 use crate::inference::with_roles;
 use crate::log::{Log, Micros};
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Learns the program from its undisturbed runs, and replaces those with a prolonged lease.
     ///
     /// Short stalls and those of the program alone are not logged. So if only one run shows work that has escaped its
@@ -81,6 +80,7 @@ mod tests {
     use std::sync::Mutex;
 
     use super::*;
+    use crate::campaign::player::AnyPlayer;
     use crate::oracles::test_case::Case;
     use crate::simulation::Program;
     use crate::{Harness, Hazard, Options, Order, Progress};
@@ -92,13 +92,11 @@ mod tests {
     /// Plays its runs in order, and the last one for ever.
     struct Scripted<'a>(&'a [&'a str], Mutex<usize>);
 
-    impl Player for Scripted<'_> {
-        type Error = ();
-
-        fn play(&self, _: &Order, _: &mut dyn FnMut()) -> Result<Log, ()> {
+    impl AnyPlayer for Scripted<'_> {
+        fn play(&self, _: &Order, _: &mut dyn FnMut()) -> Log {
             let mut played = self.1.lock().unwrap();
             *played += 1;
-            Ok(Case::new(Hazard::TwoHolders).played(self.0[(*played).min(self.0.len()) - 1]).1)
+            Case::new(Hazard::TwoHolders).played(self.0[(*played).min(self.0.len()) - 1]).1
         }
 
         fn show(&self, _: Progress<'_>) {}
@@ -115,7 +113,7 @@ mod tests {
         let campaign = Campaign::new(&player, &options);
         let profile =
             campaign.learn_despite_stalls(&mut [(); 2].map(|()| campaign.runner.run(None)));
-        (profile, campaign.runner.finish().unwrap())
+        (profile, campaign.runner.finish())
     }
 
     fn trails(runs: &[&str]) -> (bool, usize) {

@@ -8,7 +8,6 @@ use leasehold_history::Severity;
 use super::Campaign;
 use super::choice::first;
 use super::parallel::{both, in_parallel};
-use super::runner::Player;
 use super::together::plan_for_copies;
 use crate::guesses::thresholds::{GUESSES, TRIALS};
 use crate::inference::exclusion::works_once_free;
@@ -20,7 +19,7 @@ use crate::results::allowance::is_allowed;
 use crate::results::{Outcome, Refusal, Results};
 use crate::{Allowance, Fault, Hazard, Lock, Log, Profile, Role, Step};
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// The patterns of the keys among the `guesses` that are shown to be locks: those that are confirmed already, and
     /// those that keep a second copy from its work. A service's very brief locks, such as the mutex of Celery's broker,
     /// would hide whose work a line is. They are left out, unless there is no other lock or they are released before

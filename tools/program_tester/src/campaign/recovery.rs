@@ -4,7 +4,6 @@ use leasehold_history::Severity;
 
 use super::Campaign;
 use super::choice::{Choice, choose, first};
-use super::runner::Player;
 use super::scenarios::{Planner, at_attempt};
 use crate::analysis::recovery::may_cost_ttl;
 use crate::guesses::thresholds::OUTPUT_LAG;
@@ -78,7 +77,7 @@ pub(super) fn without_failing_the_test(outcome: Outcome) -> Outcome {
     }
 }
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Completes the judgement of a run with an overdue attempt. A watchdog only starts if the grant comes after its
     /// caller has given up, but before its client has. No message shows the first of these moments. So if the run has
     /// missed that time, a further run delivers the attempt earlier.

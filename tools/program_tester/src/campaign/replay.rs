@@ -5,7 +5,7 @@ use wildmatch::WildMatch;
 use super::Campaign;
 use super::parallel::{both, in_parallel};
 use super::rivals::{rests_on_rival, stale_rival};
-use super::runner::{Player, Progress};
+use super::runner::Progress;
 use super::scenarios::{Scenario, agenda};
 use super::tally::{ROUNDS, Tally};
 use crate::log::Events;
@@ -14,7 +14,7 @@ use crate::profile::{Exclusion, Fencing};
 use crate::results::{Outcome, Results, Scope, Verdict};
 use crate::{Fault, Hazard, Log, PlanFile, Profile, Role};
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Plays saved plans, and gives each an outcome of its own. If short jobs hide the lock's renewals, stalls must
     /// first reveal them, which takes a TTL. The plans that need those renewals take a TTL too, so their first runs are
     /// played meanwhile, with a guess about which request renews. A run counts only if that guess was right.

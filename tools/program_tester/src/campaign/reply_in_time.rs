@@ -2,7 +2,6 @@
 //! that delay, so a shorter one may not show the mistake.
 
 use super::Campaign;
-use super::runner::Player;
 use super::tally::ROUNDS;
 use crate::Hazard;
 use crate::guesses::thresholds::GRACE;
@@ -13,7 +12,7 @@ use crate::profile::play::Play;
 /// So many runs bring an accepted delay within a sixteenth of the one that was rejected.
 const BISECTIONS: usize = 3;
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Repeats a run with ever shorter delays until the program accepts its slow reply, or has failed.
     pub(super) fn with_reply_in_time(&self, play: &Play, mut judgement: Judgement) -> Judgement {
         for _ in 0..ROUNDS {

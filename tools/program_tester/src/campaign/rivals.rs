@@ -6,7 +6,6 @@
 use super::Campaign;
 use super::late_renewer::with_late_renewer;
 use super::parallel::in_parallel;
-use super::runner::Player;
 use super::scenarios::Scenario;
 use super::tally::{ROUNDS, Tally};
 use crate::analysis::Run;
@@ -41,7 +40,7 @@ enum Succession {
     Spoilt,
 }
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Notes in the results which locks seem to be fenced, and lets real successors overrule the findings of late work
     /// at those.
     pub(super) fn acquit_fenced_holders(

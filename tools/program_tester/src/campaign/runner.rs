@@ -7,6 +7,7 @@ use std::thread;
 
 use leasehold_virtual_time::Hindrance;
 
+use super::player::AnyPlayer;
 use super::tally::ROUNDS;
 use crate::log::{End, Log, Micros};
 use crate::oracles::stalls::has_upset_undisturbed_run;
@@ -31,24 +32,9 @@ pub enum Progress<'a> {
     LeftOut(&'a str, &'a str),
 }
 
-/// Runs the program.
-pub trait Player: Sync {
-    /// Why the program could not be run.
-    type Error: Send;
-
-    /// Runs the program once on fresh servers. Calls `started` when its start-up no longer needs a core.
-    ///
-    /// # Errors
-    /// If the servers or the program cannot be started.
-    fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Log, Self::Error>;
-
-    /// Shows how far the test has come.
-    fn show(&self, progress: Progress<'_>);
-}
-
-/// Starts the runs of a test on its [`Player`], and limits how many copies run and start at a time.
-pub(crate) struct Runner<'a, P: Player> {
-    pub(crate) player: &'a P,
+/// Starts the runs of a test on its player, and limits how many copies run and start at a time.
+pub(crate) struct Runner<'a> {
+    pub(crate) player: &'a dyn AnyPlayer,
     timeout: Micros,
     patience: Micros,
     growing: Growing,
@@ -67,13 +53,12 @@ pub(crate) struct Runner<'a, P: Player> {
     runs: AtomicUsize,
     /// What has kept the virtual clock of any run at its real speed.
     pub(super) hindrances: Mutex<BTreeSet<Hindrance>>,
-    error: Mutex<Option<P::Error>>,
 }
 
-impl<'a, P: Player> Runner<'a, P> {
+impl<'a> Runner<'a> {
     /// A runner for up to `--jobs` copies at a time, or for one if runs may share data, as with `--setup`. Faults
     /// are played against several copies only if each can be kept back, which the clients of a web server cannot.
-    pub(crate) fn new(player: &'a P, options: &Options) -> Self {
+    pub(crate) fn new(player: &'a dyn AnyPlayer, options: &Options) -> Self {
         let Options { jobs, timeout, patience, growing, service_time, .. } = *options;
         let harness = options.harness.clone();
         let at_a_time = if harness.takes_turns() { 1 } else { jobs };
@@ -94,7 +79,6 @@ impl<'a, P: Player> Runner<'a, P> {
             is_stopped: AtomicBool::new(false),
             runs: AtomicUsize::new(0),
             hindrances: Mutex::default(),
-            error: Mutex::new(None),
         }
     }
 
@@ -216,24 +200,19 @@ impl<'a, P: Player> Runner<'a, P> {
     fn carry_out(&self, order: &Order) -> Log {
         let _running = self.running.acquire(order.copies());
         let mut starting = Some(self.starting.acquire(order.copies()));
-        let interrupted = Log { end: End::Interrupted, ..Log::default() };
         if self.is_stopped() {
-            return interrupted;
+            return Log { end: End::Interrupted, ..Log::default() };
         }
         self.runs.fetch_add(order.copies(), Ordering::Relaxed);
-        let log = self.player.play(order, &mut || starting = None).unwrap_or_else(|error| {
-            locked(&self.error).get_or_insert(error);
-            interrupted
-        });
+        let log = self.player.play(order, &mut || starting = None);
         locked(&self.hindrances).extend(log.hindrances.iter().cloned());
         self.is_stopped.fetch_or(log.end == End::Interrupted, Ordering::Relaxed);
         log
     }
 
-    /// How often the command was run, counting each copy, or else the first error of the player.
-    pub(crate) fn finish(self) -> Result<usize, P::Error> {
-        let error = locked(&self.error).take();
-        error.map_or(Ok(self.runs.into_inner()), Err)
+    /// How often the command was run, counting each copy.
+    pub(crate) fn finish(self) -> usize {
+        self.runs.into_inner()
     }
 }
 

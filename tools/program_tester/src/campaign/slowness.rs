@@ -4,7 +4,7 @@
 //! down, although that server is not the cause.
 
 use super::Campaign;
-use super::runner::{Player, Progress};
+use super::runner::Progress;
 use super::scenarios::Scenario;
 use super::tally::Tally;
 use crate::{Hazard, Profile};
@@ -12,7 +12,7 @@ use crate::{Hazard, Profile};
 /// The name of this phase.
 pub(crate) const ALONE: &str = "findings that are played alone";
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Takes such a finding back if two runs alone hit, and neither shows it.
     pub(super) fn confirm_slowness(&self, profile: &Profile, played: &mut [(Scenario, Tally)]) {
         if self.runner.is_serial() {

@@ -22,6 +22,7 @@ use super::Campaign;
 use super::rivals::rests_on_rival;
 use super::scenarios::{Agenda, agenda};
 use super::tally::Tally;
+use crate::campaign::player::ErrorKeeper;
 use crate::inference::with_roles;
 use crate::oracles::judgement::{Judgement, judge};
 use crate::oracles::void::Void;
@@ -174,7 +175,8 @@ impl Judged {
         let stored: StoredTest =
             serde_json::from_str(json).expect("a new format; run .ci/store-runs");
         let options = stored.options();
-        let campaign = Campaign::new(&stored, &options);
+        let player = ErrorKeeper::new(&stored);
+        let campaign = Campaign::new(&player, &options);
         let mut results = Results::default();
         let mut learned_from = campaign.learn(&mut results);
         campaign.settle_locks(&mut learned_from, &[], &mut results);
@@ -182,12 +184,13 @@ impl Judged {
         let chosen = (0..profile.locks.len()).filter(|lock| profile.locks[*lock].is_chosen);
         let agendas =
             chosen.map(|lock| agenda(&profile, lock, campaign.longest_ttl(&profile))).collect();
-        campaign.runner.finish().unwrap();
+        player.finish().unwrap();
         assert_eq!(results.refusal, None, "{}", path.display());
 
         let learned_from = learned_from.into_iter().map(|log| StoredRun { play: None, log });
         let runs = Vec::from_iter(learned_from.chain(stored.runs.into_inner().unwrap()));
-        let player = FirstRuns(&runs);
+        let first_runs = FirstRuns(&runs);
+        let player = ErrorKeeper::new(&first_runs);
         let campaign = Campaign::new(&player, &options);
         campaign.play_scenarios(&profile, Tally::default(), &mut results);
         let mut whole = results.clone();

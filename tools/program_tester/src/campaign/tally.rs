@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Campaign;
 use super::parallel::in_parallel;
-use super::runner::Player;
 use crate::inference::with_roles;
 use crate::oracles::judgement::{Judgement, judge};
 use crate::oracles::void::Void;
@@ -191,7 +190,7 @@ pub(crate) fn interrupted() -> Outcome {
     Outcome::new(Verdict::Inconclusive, "the test was interrupted", "")
 }
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// The outcome of a hazard that the runs have not shown. That is evidence only if the `needed` number of them have
     /// hit. The outcome is then `if_hit`, usually clean, unless a run has a caveat. If `if_hit` already says why the
     /// hazard is not clean, only a doubt replaces it. With too few hits, the outcome says what went wrong.

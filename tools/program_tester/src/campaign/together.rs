@@ -2,7 +2,6 @@
 
 use super::Campaign;
 use super::choice::{Choice, at_work, choose, first};
-use super::runner::Player;
 use super::scenarios::{Planner, Scenario};
 use super::tally::Tally;
 use crate::log::Admission;
@@ -19,7 +18,7 @@ pub(super) fn plan_for_copies(choice: Choice, steps: &[Step]) -> Plan {
     Plan { skip: choice.skip, ..Plan::together(steps) }
 }
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Takes back a finding of `fails_after_waiting` if the wait is not its cause. The two copies are run once more,
     /// one after the other. If one fails then too, it fails because another has run before it, whether or not it has
     /// waited.

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use leasehold_history::Cause;
 
 use super::Campaign;
-use super::runner::Player;
 use super::tally::Tally;
 use crate::guesses::template::mask;
 use crate::inference::locks::matches_any;
@@ -19,7 +18,7 @@ use crate::results::allowance::allowed_at;
 use crate::results::{Refusal, Results};
 use crate::{Hazard, Role};
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Reports a lock that the undisturbed runs have stored without a condition, as by `SET` without `NX`, so that it
     /// keeps nobody out. If the test was refused for want of a lock, this becomes the reason. Call this after all
     /// faults, since it adds a lock to the profile that no fault can hit.

@@ -8,7 +8,7 @@ use super::parallel::{both, in_parallel};
 use super::proof::unreleased_guess;
 use super::refusal::{self, telling_output};
 use super::renewals::stalls_to_find_renewals;
-use super::runner::{Player, Progress};
+use super::runner::Progress;
 use super::tally::ROUNDS;
 use super::{Campaign, Task};
 use crate::analysis::activity::Activity;
@@ -26,7 +26,7 @@ use crate::profile::play::Play;
 use crate::results::{Refusal, Results};
 use crate::{Fault, Lock, Plan, Profile, Role, Step};
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Runs the program without faults, and returns those runs. `results` gets a first profile, in which each key that
     /// looks like a lock counts as one, and a refusal if the runs are no basis for a test, as when the program fails.
     pub(super) fn learn(&self, results: &mut Results) -> Vec<Log> {

@@ -1,7 +1,6 @@
 //! The faults for a program whose work is left to the user's checks: those whose effect single requests show.
 
 use super::Campaign;
-use super::runner::Player;
 use super::scenarios::Agenda;
 use super::undisturbed::require_chosen_lock;
 use crate::log::Log;
@@ -10,7 +9,7 @@ use crate::profile::{Exclusion, Lock, Profile};
 use crate::results::{Outcome, Refusal, Verdict};
 use crate::{Fault, Harness, Hazard, Role, Step};
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Decides which of the guessed keys in `profile` are locks, if the user's checks take the place of steps of work.
     /// The schedules have already run two copies, so no further run is needed: a key is a lock if it is confirmed, or
     /// if it is released and is among the `contended` ones that have turned a copy away. If none is, all guesses stay.

@@ -7,12 +7,11 @@ use super::points::HoldPoint;
 use super::reduction::Holds;
 use super::search::Search;
 use crate::analysis::footprint::SentRequest;
-use crate::campaign::runner::Player;
 use crate::log::Scheduling;
 use crate::schedule::{CallId, Delay, Survey};
 use crate::{Profile, Role};
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// Runs the leader alone, delays the requests that could outlast its lease (see [`Holds::maybe_unawaited`]), and
     /// records whether it has waited for them. If it goes on without even one, none counts as awaited: a background
     /// task may show only at its last request.

@@ -11,7 +11,6 @@ use super::reduction::Holds;
 use super::search::Search;
 use crate::Schedule;
 use crate::analysis::branches::BranchRequest;
-use crate::campaign::runner::Player;
 use crate::log::quoting::shortened;
 use crate::log::{Admission, Call, SUBSCRIPTIONS, Until};
 use crate::oracles::void::Void;
@@ -44,7 +43,7 @@ impl BranchHolds {
     }
 }
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// Takes the pending requests that need a hold. Two kinds only look like them: one that a slow timer of the user's server
     /// sends, and one with a random label, which never recurs and has a usual hold under its verb.
     fn take_branch_requests(&mut self, holds: &Holds) -> Vec<(Schedule, BranchRequest)> {

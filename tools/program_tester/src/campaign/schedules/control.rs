@@ -3,7 +3,7 @@
 use super::execution::Execution;
 use super::reduction::Holds;
 use super::search::Search;
-use crate::campaign::runner::{Player, Progress};
+use crate::campaign::runner::Progress;
 use crate::campaign::tally::ROUNDS;
 use crate::log::Admission;
 use crate::{Disturbance, Hazard, Schedule};
@@ -11,7 +11,7 @@ use crate::{Disturbance, Hazard, Schedule};
 /// Lockstep is repeated this often at the end, because critical sections without any request overlap only by chance.
 const MORE_LOCKSTEPS: usize = 3;
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// Whether a pass needs a control. It does not once `--lose-lock` has removed a key, since that too lets two copies
     /// into the critical section.
     pub(super) fn needs_control(&self) -> bool {

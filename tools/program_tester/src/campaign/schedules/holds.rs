@@ -4,7 +4,7 @@ use super::execution::Execution;
 use super::points::HoldPoint;
 use super::reduction::{Holds, Priority, Status};
 use super::search::Search;
-use crate::campaign::runner::{Player, Progress};
+use crate::campaign::runner::Progress;
 use crate::log::HoldEnd;
 
 /// A hold whose run has counted, or that is equivalent to such a run. The later stages play variants of these.
@@ -40,7 +40,7 @@ fn next_hold(holds: &Holds, statuses: &[Status], last: Priority) -> Option<usize
     holds.next_end_of_turn(&Vec::from_iter(needed.map(|(_, index)| index)))
 }
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// Announces the phase of the holds.
     pub(super) fn announce_holds(&self, holds: &Holds) {
         let count = count_pending(&holds.statuses(&self.profile, self.reduces()));

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use super::execution::Execution;
 use super::search::Search;
-use crate::campaign::runner::Player;
 use crate::log::{Call, MS, Micros, SECOND, calls, is_readable};
 use crate::oracles::void::Void;
 use crate::profile::baseline::Baseline;
@@ -14,7 +13,7 @@ use crate::schedule::Survey;
 /// An idle server is watched for at least this long, unless `--patience` is shorter.
 const SHORTEST_WATCH: Micros = 200 * MS;
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// Learns which kinds of requests the user's server sends while idle, so that they are not taken for those of a
     /// job. If the server sends anything, it is watched a second time, since the first may have seen the end of the
     /// last job. Each time lasts as long as a job, up to `--patience`, to see the timers that fire during every job.

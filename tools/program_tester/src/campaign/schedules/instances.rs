@@ -7,7 +7,7 @@ use leasehold_history::Severity;
 
 use super::reduction::Holds;
 use super::search::{ReasonAndHint, Search};
-use crate::campaign::runner::{Player, Progress};
+use crate::campaign::runner::Progress;
 use crate::campaign::tally::ROUNDS;
 use crate::guesses::template::mask;
 use crate::log::quoting::masked;
@@ -55,7 +55,7 @@ impl Turns {
     }
 }
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// Lets the next schedules give each copy an instance of its own, and returns whether they do. If that should work
     /// and does not, the search goes on with one instance, and a pass is "Partly checked".
     pub(super) fn scale_out(&mut self, holds: &Holds) -> bool {

@@ -38,7 +38,6 @@ mod stages;
 mod threads;
 mod waiters;
 
-use super::runner::Player;
 use super::{Campaign, Task};
 use crate::log::Log;
 use crate::profile::Lock;
@@ -46,7 +45,7 @@ use crate::results::{Refusal, Results};
 use reduction::Holds;
 use search::Search;
 
-impl<P: Player> Campaign<'_, P> {
+impl Campaign<'_> {
     /// Searches for races, if the user has given a check and the undisturbed runs in `logs` were usable, and adds the
     /// outcomes or a refusal to `results`. Returns the patterns of the keys that have denied a copy, as evidence that
     /// they are locks.
@@ -90,7 +89,7 @@ impl<P: Player> Campaign<'_, P> {
     }
 }
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// Plays the schedules and, if a pass needs one, the control. Adds the outcome of each of the user's checks to
     /// `results`. Whatever else the schedules have shown, such as a deadlock, is added too.
     fn find_races(&mut self, holds: &mut Holds, results: &mut Results) -> Result<(), Refusal> {

@@ -4,7 +4,6 @@ use super::execution::Execution;
 use super::instances::ONLY_ONE;
 use super::points::HoldPoint;
 use super::search::Search;
-use crate::campaign::runner::Player;
 use crate::guesses::template::mask;
 use crate::log::quoting::masked;
 use crate::log::{Admission, Events, HoldEnd, Log, REDIS, Until, tokens};
@@ -22,7 +21,7 @@ const WAITER_GAVE_UP: (&str, &str) = (
     "if it may, let the check accept that; $LEASEHOLD_EXITS has the exit codes",
 );
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// Plays the schedule of a point, and notes in the result whether every run should reach that point.
     pub(super) fn play_point(&mut self, point: &HoldPoint) -> Execution {
         Execution { is_in_every_run: point.is_in_every_run, ..self.play(&point.schedule) }

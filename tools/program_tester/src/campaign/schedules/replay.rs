@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 
 use super::reduction::Holds;
 use super::search::Search;
-use crate::campaign::runner::Player;
 use crate::campaign::tally::ROUNDS;
 use crate::results::{Outcome, Refusal, Results, Scope};
 use crate::{PlanFile, Timeline};
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// Replays the plans of races, and adds an outcome for each to `results`. A plan that does not fail again gets the
     /// outcome of a whole search, with the disturbances of such plans or else those of the options.
     pub(super) fn replay_plans(

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use leasehold_failures::counted;
 use leasehold_history::Severity;
-use leasehold_world::counted;
 
 use super::branches::BranchHolds;
 use super::execution::Execution;
 use super::instances::Turns;
 use super::stages::{Claim, Pass};
 use crate::campaign::Campaign;
-use crate::campaign::runner::{Player, Progress};
+use crate::campaign::runner::Progress;
 use crate::campaign::tally::interrupted;
 use crate::log::Entry;
 use crate::oracles::void::Void;
@@ -26,8 +26,8 @@ pub(super) type ReasonAndHint = (String, &'static str);
 const MOST_HOLDS: usize = 200;
 const MOST_HOLDS_OF_SERVICE: usize = 40;
 
-pub(super) struct Search<'a, P: Player> {
-    pub(super) campaign: &'a Campaign<'a, P>,
+pub(super) struct Search<'a> {
+    pub(super) campaign: &'a Campaign<'a>,
     pub(super) profile: Profile,
     /// The hazards that were seen, even if only once.
     pub(super) seen: BTreeMap<Hazard, Outcome>,
@@ -67,8 +67,8 @@ pub(super) struct Search<'a, P: Player> {
     pub(super) outlasted: BTreeSet<(usize, usize)>,
 }
 
-impl<'a, P: Player> Search<'a, P> {
-    pub(super) fn new(campaign: &'a Campaign<'a, P>, profile: Profile) -> Self {
+impl<'a> Search<'a> {
+    pub(super) fn new(campaign: &'a Campaign<'a>, profile: Profile) -> Self {
         let disturbed = Disturbance::ALL.iter().map(|disturbance| (*disturbance, 0)).collect();
         Search {
             campaign,

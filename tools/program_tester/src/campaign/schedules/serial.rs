@@ -8,7 +8,7 @@ use super::repeatable;
 use super::search::Search;
 use crate::Schedule;
 use crate::campaign::refusal::telling_output;
-use crate::campaign::runner::{Player, Progress};
+use crate::campaign::runner::Progress;
 use crate::campaign::tally::ROUNDS;
 use crate::inference::baseline::solo;
 use crate::log::{Admission, End, Event, Events, Log, calls};
@@ -16,7 +16,7 @@ use crate::oracles::void::Void;
 use crate::profile::baseline::Baseline;
 use crate::results::Refusal;
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// Plays a serial run with each command as the leader, and returns the holds at the messages that it has sent.
     /// `first` and `last` are undisturbed runs. The test is refused if even this order cannot be judged. If the reason
     /// is that a command fails alone, `output` gets the lines that say why.

@@ -7,7 +7,7 @@ use super::holds::ExploredHold;
 use super::points::HoldPoint;
 use super::reduction::{Holds, Priority};
 use super::search::Search;
-use crate::campaign::runner::{Player, Progress};
+use crate::campaign::runner::Progress;
 use crate::campaign::tally::ROUNDS;
 use crate::log::{Admission, HoldEnd, Until};
 use crate::{Disturbance, Schedule};
@@ -23,7 +23,7 @@ pub(super) struct Pass {
     has_follower_acted: bool,
 }
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// The disturbances that the options ask for.
     pub(super) fn claims_of_options(&self) -> BTreeSet<Claim> {
         let options = self.campaign.options;

@@ -7,10 +7,9 @@ use super::holds::ExploredHold;
 use super::points::HoldPoint;
 use super::reduction::Holds;
 use super::search::Search;
-use crate::campaign::runner::Player;
 use crate::{MAX_NODES, Profile, Role};
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// Repeats each hold after which another thread of the leader may get the lock, and ends it at that grant. Unless
     /// the longer holds had to be shortened, they have shown that a failure is not due to a timeout of the program.
     pub(super) fn race_own_threads(&mut self, holds: &Holds, explored: &[ExploredHold]) {

@@ -11,13 +11,13 @@ use super::reduction::Holds;
 use super::search::Search;
 use crate::Schedule;
 use crate::analysis::footprint::Footprint;
-use crate::campaign::runner::{Player, Progress};
+use crate::campaign::runner::Progress;
 use crate::campaign::tally::ROUNDS;
 use crate::log::{Entry, Event, HoldEnd, REDIS, Scheduling, Until, rounded};
 use crate::oracles::void::Void;
 use crate::profile::marks::Marks;
 
-impl<P: Player> Search<'_, P> {
+impl Search<'_> {
     /// Looks for waiters that go on together once the lock is free, which takes more than two copies. The leader is
     /// held under its lease until all others wait, and then one waiter of each command is held, at one message per run,
     /// while the rest run. One run with only the first hold shows which messages a waiter sends after it. Nothing is
