@@ -90,8 +90,12 @@ fn faults_in<const N: usize, const C: usize>(
         Step::LoseScripts(_) => faults.script_losses = 1,
         Step::Heal(_) => faults.heals = 1,
         Step::Advance { nodes, clients } => {
-            faults.node_slips = (nodes != [Ticks(1); N]).into();
-            faults.client_slips = (clients != [Ticks(1); C]).into();
+            // Only one clock slips at a time, but unused nodes follow the first client.
+            if clients != [Ticks(1); C] {
+                faults.client_slips = 1;
+            } else if nodes != [Ticks(1); N] {
+                faults.node_slips = 1;
+            }
         }
         Step::Tick(_)
         | Step::HandOver(_)

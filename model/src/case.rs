@@ -47,8 +47,8 @@ pub struct CaseReport {
 pub enum CaseError {
     /// The checker is not compiled for this number of nodes and clients.
     #[error(
-        "nodes: {nodes}, clients: {clients}; choose 1 to 5 nodes with 1 or 2 clients, or 3 nodes \
-         with 3 clients"
+        "nodes: {nodes}, clients: {clients}; choose 1 to 5 nodes with 1 or 2 clients, or up to \
+         3 nodes with 3 clients"
     )]
     Size { nodes: u8, clients: usize },
     /// A counterexample takes longer than clocks in ticks can count.
@@ -73,12 +73,13 @@ pub enum CaseError {
     Unconfirmed(&'static str),
 }
 
-/// Calls [`with_size!`] with the sizes that the model checker is compiled for.
+/// Calls [`with_size!`] with the sizes that the model checker is compiled for. Each takes long to
+/// compile, so two and four nodes are searched in the next larger world.
 macro_rules! with_searched_size {
     ($scope:expr, |$n:ident, $c:ident| $body:expr, $otherwise:expr) => {
         with_size!(
             $scope,
-            [1 1, 2 1, 3 1, 4 1, 5 1, 1 2, 2 2, 3 2, 4 2, 5 2, 3 3],
+            [1 1, 3 1, 5 1, 1 2, 3 2, 5 2, 3 3],
             |$n, $c| $body,
             $otherwise
         )

@@ -55,7 +55,7 @@ pub fn trace_of<const N: usize, const C: usize>(
         let effects = world.apply(scope, step);
         world = next;
         let note = narrate(&step, &effects);
-        lines.push(Line { number: 0, step: step.to_string(), note });
+        lines.push(Line { number: 0, step: step.to_line(scope), note });
     }
     Ok(Trace {
         unit: Ticks::UNIT.to_owned(),

@@ -34,7 +34,7 @@ fn with_rival(trace: &Trace, starts: u8, control: &Control<'_>) -> Option<Trace>
     let real =
         Scope::new(Settings { rivals: false, roles, ..trace.scope.settings().clone() }).ok()?;
     let property = trace.breaks?.for_real_clients();
-    with_size!(real, [1 2, 2 2, 3 2, 4 2, 5 2], |N, C| search::<N, C>(trace, &real, property, control), None)
+    with_size!(real, [1 2, 3 2, 5 2], |N, C| search::<N, C>(trace, &real, property, control), None)
 }
 
 /// A step of the counterexample, and the answer of the node if it runs a command.
@@ -126,7 +126,7 @@ fn trace_to<const N: usize, const C: usize>(
     let mut world = TickWorld::<N, C>::new(scope);
     let line = |step: Step<Ticks, N, C>| {
         let note = narrate(&step, &world.apply(scope, step));
-        Line { number: 0, step: step.to_string(), note }
+        Line { number: 0, step: step.to_line(scope), note }
     };
     let steps = steps.into_iter().rev().map(line).collect();
     Trace {

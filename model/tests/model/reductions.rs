@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use leasehold_model::bfs::{Search, Until, search};
+use leasehold_model::concretize::concretize;
 use leasehold_model::description::Description;
 use leasehold_model::scopes::{Group, Overrides, ScopeName};
-use leasehold_model::{Control, Outcome, Reduction, TickWorld, WorldModel, dfs};
+use leasehold_model::{Control, Outcome, Reduction, TickWorld, WorldModel, dfs, search_case};
 use leasehold_protocol::{Extend, Mutant, Ticks, Transport};
 use leasehold_test_size::{seeds, sized};
-use leasehold_world::{Lifecycle, Property, Role, Scope, Settings, Step};
+use leasehold_world::{Faults, Lifecycle, Property, Role, Scope, Settings, Step, Trace};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::RngSeed;
@@ -52,6 +53,8 @@ fn compare<const N: usize, const C: usize>(settings: &Settings) -> (usize, usize
     let order = run::<N, C>(settings, Reduction::Order);
     assert_eq!(verdicts(&time), verdicts(&names), "{settings:?}");
     assert_eq!(verdicts(&time), verdicts(&order), "{settings:?}");
+    // The checker may search a larger world than `N`.
+    assert_eq!(search_case(&scope, &CONTROL).unwrap().unique, order.unique(), "{settings:?}");
     let classes: BTreeSet<_> = time.states().map(|state| state.canonical(&scope)).collect();
     assert_eq!(classes.len(), names.unique(), "{settings:?}");
     let met: BTreeSet<_> = time
@@ -154,6 +157,32 @@ fn reductions_keep_the_verdicts_of_two_clients_with_clock_slips() {
     settings.ttl = 2;
     settings.faults.node_slips = 1;
     compare::<2, 2>(&settings);
+}
+
+/// The checker searches two nodes in a world that has room for three.
+#[test]
+fn an_unused_node_changes_no_count_and_no_trace() {
+    fn outcome<const N: usize>(settings: &Settings) -> (usize, Vec<Trace>) {
+        let model =
+            WorldModel::<N, 1>::new(Scope::new(settings.clone()).unwrap(), Reduction::Names);
+        let found = run::<N, 1>(settings, Reduction::Names);
+        let trace = |property| concretize(&model, &found.path_to(property).unwrap(), property);
+        (found.unique(), found.broken().map(|property| trace(property).unwrap()).collect())
+    }
+
+    let none = Faults::default();
+    for faults in [
+        Faults { resets: 1, ..none },
+        Faults { crashes_losing: 1, ..none },
+        Faults { node_slips: 1, ..none },
+        Faults { client_slips: 1, ..none },
+        Faults { heals: 1, ..none },
+    ] {
+        for lifecycle in [Lifecycle::Detached, Lifecycle::Joined] {
+            let settings = Settings { faults, ..small(lifecycle, Extend::Touch, Transport::Fifo) };
+            assert_eq!(outcome::<3>(&settings), outcome::<2>(&settings), "{settings:?}");
+        }
+    }
 }
 
 /// If clients have the same role, it doesn't matter which of them survives the others.

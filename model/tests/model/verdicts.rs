@@ -190,7 +190,8 @@ fn unsupported_sizes_are_refused() {
     let error = check_case(&scope, &control()).unwrap_err().to_string();
     assert_eq!(
         error,
-        "nodes: 7, clients: 1; choose 1 to 5 nodes with 1 or 2 clients, or 3 nodes with 3 clients"
+        "nodes: 7, clients: 1; choose 1 to 5 nodes with 1 or 2 clients, or up to 3 nodes with 3 \
+         clients"
     );
 }
 

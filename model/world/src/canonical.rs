@@ -37,7 +37,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         if !scope.ordered() {
             self.pipes.iter_mut().flatten().for_each(Pipe::sort);
         }
-        self.sort_nodes();
+        self.sort_nodes(scope);
         if C == 1 || !scope.clients_alike() {
             return;
         }
@@ -45,7 +45,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         let mut least = *self;
         while next_permutation(&mut order) {
             let mut renamed = self.with_clients(&order);
-            renamed.sort_nodes();
+            renamed.sort_nodes(scope);
             least = least.min(renamed);
         }
         *self = least;
@@ -94,10 +94,12 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
     }
 
     /// Sorts the columns. Insertion sort is fast here, because a step changes only one column.
-    fn sort_nodes(&mut self) {
+    /// Nodes that the scope does not use stay last.
+    fn sort_nodes(&mut self, scope: &Scope) {
+        let used = usize::from(scope.config.nodes());
         let mut order: [u8; N] = std::array::from_fn(|n| n as u8);
         let mut sorted = true;
-        for end in 1..N {
+        for end in 1..N.min(used) {
             let mut at = end;
             while at > 0 && self.compare_columns(order[at], order[at - 1]) == Ordering::Less {
                 order.swap(at, at - 1);

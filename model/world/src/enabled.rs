@@ -18,7 +18,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         self.fault_steps(scope, steps);
         self.rival_steps(scope, steps);
         if !self.is_urgent(scope) {
-            self.time_steps(steps);
+            self.time_steps(scope, steps);
         }
     }
 
@@ -228,12 +228,13 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         }
     }
 
-    fn time_steps(&self, steps: &mut Vec<Step<I, N, C>>) {
+    fn time_steps(&self, scope: &Scope, steps: &mut Vec<Step<I, N, C>>) {
+        let used = usize::from(scope.config.nodes());
         let even = ([I::at(1); N], [I::at(1); C]);
         steps.push(Step::Advance { nodes: even.0, clients: even.1 });
         for by in [I::at(0), I::at(2)] {
             if self.faults.node_slips > 0 {
-                for node in 0..N {
+                for node in 0..used {
                     let mut nodes = even.0;
                     nodes[node] = by;
                     steps.push(Step::Advance { nodes, clients: even.1 });
@@ -241,9 +242,11 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             }
             if self.faults.client_slips > 0 {
                 for client in 0..C {
-                    let mut clients = even.1;
+                    let (mut nodes, mut clients) = even;
                     clients[client] = by;
-                    steps.push(Step::Advance { nodes: even.0, clients });
+                    // As in a parsed step, clocks that are not in use move like that of the first client.
+                    nodes[used..].fill(clients[0]);
+                    steps.push(Step::Advance { nodes, clients });
                 }
             }
         }

@@ -43,7 +43,7 @@ pub enum ReplayError {
 
 /// Evaluates an expression with the numbers of nodes and clients of a scope as constants:
 /// `with_size!(scope, [3 1, 3 2], |N, C| f::<N, C>(args), otherwise)`. The code is compiled once for
-/// each size in the list.
+/// each size in the list. It gets the first size with the scope's clients that has room for its nodes.
 #[macro_export]
 macro_rules! with_size {
     (
@@ -55,7 +55,7 @@ macro_rules! with_size {
     (@ $scope:expr, $n:ident, $c:ident, $body:expr, $otherwise:expr;
         $($nodes:literal $clients:literal),+) => {
         match ($scope.config.nodes(), $scope.clients()) {
-            $(($nodes, $clients) => {
+            $((..=$nodes, $clients) => {
                 const $n: usize = $nodes;
                 const $c: usize = $clients;
                 $body

@@ -86,7 +86,7 @@ fn explore(
     // The sizes of `Description::searches`. Each adds to the download.
     with_size!(
         scope,
-        [1 2, 1 1, 2 1, 3 1, 4 1, 5 1],
+        [1 2, 1 1, 3 1, 5 1],
         |N, C| explore_sized::<N, C>(scope, wanted, control),
         Err(Error::new("the playground cannot search a lock of this size; use `leasehold check`"))
     )
