@@ -1,8 +1,8 @@
 //! Finds the servers with which a capture begins, and those who know of later ones.
 
 use leasehold::conformance::{Locator, Target};
+use leasehold_failures::counted;
 use leasehold_history::MAX_NODES;
-use leasehold_world::counted;
 
 use crate::Wording;
 use crate::cluster::Cluster;

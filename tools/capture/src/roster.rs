@@ -5,8 +5,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use leasehold::conformance::Target;
+use leasehold_failures::counted;
 use leasehold_history::MAX_NODES;
-use leasehold_world::counted;
 
 use crate::guard::Guard;
 use crate::now;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use leasehold::NodeError;
 use leasehold::conformance::Link;
+use leasehold_failures::counted;
 use leasehold_history::Event;
-use leasehold_world::counted;
 use redis::{Cmd, Value, cmd, from_redis_value};
 
 use crate::control::Control;

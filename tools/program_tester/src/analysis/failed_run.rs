@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use leasehold_failures::counted;
 use leasehold_history::words::duration;
-use leasehold_world::counted;
 
 use super::activity::Activity;
 use super::hang::standing;

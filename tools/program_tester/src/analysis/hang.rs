@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use leasehold_failures::counted;
 use leasehold_history::words::duration;
-use leasehold_world::counted;
 
 use super::activity::{Activity, LockRequest};
 use crate::Role;

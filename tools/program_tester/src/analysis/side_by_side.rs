@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use leasehold_world::counted;
+use leasehold_failures::counted;
 
 use super::Run;
 use super::conflicts::{AnnotatedRequest, annotated_requests};

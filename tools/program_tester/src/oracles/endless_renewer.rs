@@ -5,8 +5,8 @@
 //! - **Held** if undisturbed runs have renewed and released the lock without that.
 //! - **Unknown** if no renewal or no release was seen.
 
+use leasehold_failures::counted;
 use leasehold_history::words::duration;
-use leasehold_world::counted;
 
 use super::requirements::{Aim, Program};
 use super::{Basis, Oracle, Violation};

@@ -5,8 +5,8 @@
 //!
 //! Reports list these hazards only if they are found.
 
+use leasehold_failures::counted;
 use leasehold_history::{Cause, Severity};
-use leasehold_world::counted;
 
 use super::expired_lease::is_expiry_explained;
 use super::judgement::Judgement;

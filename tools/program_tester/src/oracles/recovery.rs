@@ -9,9 +9,9 @@
 
 use std::collections::BTreeSet;
 
+use leasehold_failures::counted;
 use leasehold_history::Severity;
 use leasehold_history::words::{duration, list};
-use leasehold_world::counted;
 
 use super::next_lease::{Health, leases_since};
 use super::requirements::{Aim, Program, checkable};
