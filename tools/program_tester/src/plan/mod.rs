@@ -12,14 +12,13 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use leasehold_history::Cause;
 use serde::{Deserialize, Serialize};
 
 use crate::log::{Micros, SECOND};
 use crate::schedule::file::Table;
 use crate::{Harness, Hazard, MAX_COPIES, MAX_NODES, MAX_SCHEDULED_COPIES, Schedule};
 
-/// The latest version of plan files. Each word and field names the version that added it, and a file has the highest of those.
+/// The version of the plan files that are written. All earlier ones are read.
 const VERSION: i64 = 6;
 const MAX_STEPS: usize = 20;
 /// How much of what is left of a lease [`Fault::SlowReply`] takes.
@@ -28,7 +27,7 @@ pub(crate) const SLOW_PERCENT: i64 = 60;
 pub(crate) const SHORT_OUTAGE: Micros = 2 * SECOND;
 
 macro_rules! words {
-    ($(#[$doc:meta])* $type:ident $what:literal { $($variant:ident $version:literal $word:literal $text:literal,)* }) => {
+    ($(#[$doc:meta])* $type:ident $what:literal { $($variant:ident $word:literal $text:literal,)* }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         pub enum $type {
@@ -48,11 +47,6 @@ macro_rules! words {
                 match self { $($type::$variant => $text,)* }
             }
 
-            /// The first version of plan files that has the word.
-            fn first_version(self) -> i64 {
-                match self { $($type::$variant => $version,)* }
-            }
-
             fn parse(word: &str) -> Result<$type, String> {
                 let found = $type::ALL.iter().find(|known| known.word().eq_ignore_ascii_case(word));
                 found.copied().ok_or_else(|| {
@@ -67,49 +61,49 @@ macro_rules! words {
 words! {
     /// What happens at a point.
     Fault "a fault" {
-        Steal 1 "steal" "the key passes to a rival",
-        Busy 1 "busy" "a rival holds the lock for a moment",
-        Amnesia 1 "amnesia" "the server loses the key",
-        Scripts 1 "scripts" "the server forgets its scripts",
-        Refusal 1 "refusal" "the server answers with an error",
-        Reset 1 "reset" "the request is lost with its connection",
-        ReplyLoss 1 "reply_loss" "the request runs, but its reply is lost with the connection",
-        ReplyDelay 1 "reply_delay" "the reply is delayed until the lease has ended",
-        Hold 1 "hold" "the request is delayed until the release",
-        Late 1 "late" "the request is delayed until the next try has succeeded",
-        Delay 1 "delay" "all requests on locks are delayed for a moment",
-        Partition 1 "partition" "requests on locks get no answer from now on",
-        Down 1 "down" "the server is down from now on",
-        Kill 1 "kill" "the program is killed",
-        Pause 1 "pause" "the program is paused until its lease has ended",
-        Stall 1 "stall" "the program is paused until its lease has nearly ended",
-        ShortStall 1 "short_stall" "the program is paused until a renewal is due",
-        SlowReply 2 "slow_reply" "the reply is slow, but comes before the lease ends",
-        Outage 2 "outage" "the server refuses all connections from now on",
-        Blackout 2 "blackout" "the server refuses all connections until the lease has ended",
-        Term 2 "term" "the program gets SIGTERM, as in a deployment",
-        Lag 2 "lag" "all its requests are a little slow from now on",
-        Linger 2 "linger" "the request is delayed until another copy has tried to get the lock",
-        ShortOutage 5 "short_outage" "the server refuses all connections for two seconds",
-        Overdue 5 "overdue" "the request is delayed for so long that its caller may give up",
-        JustInTime 6 "just_in_time" "the reply is slow, but comes before the program gives up",
-        LongHold 6 "long_hold" "the request is delayed until the release, even beyond the lease",
+        Steal "steal" "the key passes to a rival",
+        Busy "busy" "a rival holds the lock for a moment",
+        Amnesia "amnesia" "the server loses the key",
+        Scripts "scripts" "the server forgets its scripts",
+        Refusal "refusal" "the server answers with an error",
+        Reset "reset" "the request is lost with its connection",
+        ReplyLoss "reply_loss" "the request runs, but its reply is lost with the connection",
+        ReplyDelay "reply_delay" "the reply is delayed until the lease has ended",
+        Hold "hold" "the request is delayed until the release",
+        Late "late" "the request is delayed until the next try has succeeded",
+        Delay "delay" "all requests on locks are delayed for a moment",
+        Partition "partition" "requests on locks get no answer from now on",
+        Down "down" "the server is down from now on",
+        Kill "kill" "the program is killed",
+        Pause "pause" "the program is paused until its lease has ended",
+        Stall "stall" "the program is paused until its lease has nearly ended",
+        ShortStall "short_stall" "the program is paused until a renewal is due",
+        SlowReply "slow_reply" "the reply is slow, but comes before the lease ends",
+        Outage "outage" "the server refuses all connections from now on",
+        Blackout "blackout" "the server refuses all connections until the lease has ended",
+        Term "term" "the program gets SIGTERM, as in a deployment",
+        Lag "lag" "all its requests are a little slow from now on",
+        Linger "linger" "the request is delayed until another copy has tried to get the lock",
+        ShortOutage "short_outage" "the server refuses all connections for two seconds",
+        Overdue "overdue" "the request is delayed for so long that its caller may give up",
+        JustInTime "just_in_time" "the reply is slow, but comes before the program gives up",
+        LongHold "long_hold" "the request is delayed until the release, even beyond the lease",
     }
 }
 
 words! {
     /// What a request does to a lock. A step of work and the start are no requests, but also points for faults.
     Role "a point" {
-        Acquire 1 "acquire" "acquisition",
-        Arm 1 "arm" "first TTL",
-        Renew 1 "renew" "renewal",
-        Check 1 "check" "read",
-        Release 1 "release" "release",
-        Cleanup 1 "cleanup" "clean-up of a failed try",
-        Fixture 1 "fixture" "deletion by a test's fixture",
-        Other 1 "other" "request",
-        Work 1 "work" "step of work",
-        Start 2 "start" "start",
+        Acquire "acquire" "acquisition",
+        Arm "arm" "first TTL",
+        Renew "renew" "renewal",
+        Check "check" "read",
+        Release "release" "release",
+        Cleanup "cleanup" "clean-up of a failed try",
+        Fixture "fixture" "deletion by a test's fixture",
+        Other "other" "request",
+        Work "work" "step of work",
+        Start "start" "start",
     }
 }
 
@@ -205,16 +199,6 @@ impl Step {
         } else {
             None
         }
-    }
-
-    /// The first version of plan files that can express it.
-    fn first_version(&self) -> i64 {
-        if self.fault == Fault::Busy && self.removes_key() {
-            return 6;
-        }
-        // Version 1 has only pauses at a step of work.
-        let of_place = if self.role == Role::Work && !self.fault.pauses() { 2 } else { 1 };
-        of_place.max(self.fault.first_version()).max(self.role.first_version())
     }
 }
 
@@ -329,65 +313,6 @@ impl Plan {
     pub fn has(&self, fault: Fault) -> bool {
         self.steps.iter().any(|step| step.fault == fault)
     }
-
-    /// The first version of plan files that can express it.
-    fn first_version(&self) -> i64 {
-        let of_copies = if self.others > 0 { 2 } else { 1 };
-        let of_schedule = match &self.schedule {
-            Some(schedule) if schedule.is_among_own_threads() => 6,
-            Some(schedule) if schedule.has_own_instances || schedule.overlaps_holds => 5,
-            Some(schedule) if schedule.copies > 2 || Table::of(schedule).has_rules() => 4,
-            Some(_) => 3,
-            None => 1,
-        };
-        // Older releases never pass a step with `#each`, and count a round of requests twice at the servers that a step spares.
-        let has_newer_order =
-            self.steps.iter().rev().skip(1).any(|step| step.number.is_none() || step.nodes != 0);
-        let of_order = if has_newer_order { 6 } else { 1 };
-        self.steps
-            .iter()
-            .map(Step::first_version)
-            .fold(of_copies.max(of_schedule).max(of_order), i64::max)
-    }
-}
-
-impl Hazard {
-    /// The first version of plan files that has its name.
-    fn first_version(self) -> i64 {
-        match self {
-            Hazard::LockOrderDeadlock
-            | Hazard::FailsAfterWaiting
-            | Hazard::Logged(Cause::FreedByInnerRelease) => 4,
-            Hazard::RenewalAfterOwnRelease
-            | Hazard::DeletedByAnothersRelease
-            | Hazard::DeletedByLateCleanup
-            | Hazard::RenewsAnothersLock
-            | Hazard::WorksAfterRefusedRenewal
-            | Hazard::WorksAfterExpiry
-            | Hazard::WorksAfterPause
-            | Hazard::RenewerDies
-            | Hazard::ExpiresDespiteRenewals
-            | Hazard::RenewalRecreatesKey
-            | Hazard::RenewerNeverStops
-            | Hazard::NoTtl
-            | Hazard::BlockedByOwnKey
-            | Hazard::StartsAfterExpiry
-            | Hazard::NeedsScriptCache
-            | Hazard::WorksAfterDenial
-            | Hazard::RetriesWithoutPause
-            | Hazard::FailsOpen
-            | Hazard::NeedsAllNodes
-            | Hazard::WaitsForAllNodes
-            | Hazard::Logged(_) => 1,
-            Hazard::TwoHolders
-            | Hazard::KeyPerInstance
-            | Hazard::KeyLeft
-            | Hazard::CrashBlocksLock
-            | Hazard::ReleaseFailsJob => 2,
-            Hazard::ReadBeforeLock | Hazard::VerifyFailed | Hazard::RanTwice => 3,
-            Hazard::NeverRecovers => 5,
-        }
-    }
 }
 
 /// A plan with all that its replay needs, apart from the command.
@@ -432,20 +357,10 @@ fn positive_time<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Du
 }
 
 impl PlanFile {
-    /// A file of the oldest version that can express the plan, so that earlier releases replay it if they can.
+    /// A file that replays `plan` on so many servers, and looks for `hazard`.
     pub fn new(hazard: Hazard, nodes: usize, lock: &str, work: Option<&str>, plan: &Plan) -> Self {
-        let is_rule_of_lock_in_race =
-            plan.schedule.is_some() && hazard.shows_in_races() && !hazard.is_users_check();
-        let is_work_after_release = hazard == Hazard::TwoHolders && plan.delays_release();
-        let of_hazard = if is_work_after_release {
-            6
-        } else if is_rule_of_lock_in_race {
-            5
-        } else {
-            hazard.first_version()
-        };
         PlanFile {
-            version: of_hazard.max(plan.first_version()),
+            version: VERSION,
             hazard,
             nodes,
             lock: lock.to_owned(),
@@ -461,14 +376,12 @@ impl PlanFile {
 
     /// This file with the value of `--for`, if there is one.
     pub fn for_service(self, service_time: Option<Duration>) -> Self {
-        let first_version = if service_time.is_some() { 3 } else { 1 };
-        PlanFile { version: self.version.max(first_version), service_time, ..self }
+        PlanFile { service_time, ..self }
     }
 
     /// This file with a [patience](Self::patience), if there is one.
     pub fn with_patience(self, patience: Option<Duration>) -> Self {
-        let first_version = if patience.is_some() { 6 } else { 1 };
-        PlanFile { version: self.version.max(first_version), patience, ..self }
+        PlanFile { patience, ..self }
     }
 
     pub fn plan(&self) -> Plan {
@@ -602,76 +515,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-
-    /// The words that each version added: 1 is that of release 0.1.1, 2 of 0.1.2, 3 of 0.1.3 and 4 of 0.1.4. A new word needs
-    /// a new version, because those releases cannot read it.
-    const HAZARDS: [&str; VERSION as usize] = [
-        "renewal_after_own_release deleted_by_anothers_release deleted_by_late_cleanup \
-         renews_anothers_lock works_after_refused_renewal works_after_expiry works_after_pause \
-         renewer_dies expires_despite_renewals renewal_recreates_key renewer_never_stops no_ttl \
-         blocked_by_own_key starts_after_expiry needs_script_cache works_after_denial \
-         retries_without_pause fails_open needs_all_nodes waits_for_all_nodes",
-        "two_holders key_per_instance key_left crash_blocks_lock release_fails_job",
-        "read_before_lock verify_failed ran_twice",
-        "lock_order_deadlock fails_after_waiting freed_by_inner_release",
-        "never_recovers",
-        "",
-    ];
-    const FAULTS: [&str; VERSION as usize] = [
-        "steal busy amnesia scripts refusal reset reply_loss reply_delay hold late delay partition \
-         down kill pause stall short_stall",
-        "slow_reply outage blackout term lag linger",
-        "",
-        "",
-        "short_outage overdue",
-        "just_in_time long_hold",
-    ];
-    const ROLES: [&str; VERSION as usize] =
-        ["acquire arm renew check release cleanup fixture other work", "start", "", "", "", ""];
-
-    fn listed_version(lists: &[&str], word: &str) -> Option<i64> {
-        let has_word = |list: &str| list.split(' ').any(|listed| listed == word);
-        (1..).zip(lists).find(|(_, list)| has_word(list)).map(|(version, _)| version)
-    }
-
-    fn file(hazard: Hazard, plan: &Plan) -> PlanFile {
-        PlanFile::new(hazard, 1, "lock", None, plan)
-    }
-
-    #[test]
-    fn each_word_has_the_version_that_added_it() {
-        let inner_release = Hazard::Logged(Cause::FreedByInnerRelease);
-        let unlisted = [Hazard::LockOrderDeadlock, Hazard::FailsAfterWaiting, inner_release];
-        for &hazard in Hazard::ALL.iter().chain(&unlisted) {
-            let version = file(hazard, &Plan::default()).version;
-            assert_eq!(Some(version), listed_version(&HAZARDS, hazard.name()), "{hazard}");
-        }
-        for fault in Fault::ALL {
-            let listed = listed_version(&FAULTS, fault.word());
-            assert_eq!(Some(fault.first_version()), listed, "{fault:?}");
-        }
-        for role in Role::ALL {
-            assert_eq!(Some(role.first_version()), listed_version(&ROLES, role.word()), "{role:?}");
-        }
-    }
-
-    #[test]
-    fn a_file_has_the_version_of_its_newest_part() {
-        let alone = |steps: &[&str]| {
-            Plan::alone(0, &Vec::from_iter(steps.iter().map(|step| step.parse().unwrap())))
-        };
-        for (plan, version) in [
-            (alone(&["kill renew#1", "pause work#1"]), 1),
-            (alone(&["steal renew#1", "slow_reply renew#1", "reset release#1"]), 2),
-            (alone(&["kill work#1"]), 2),
-            (Plan::together(&[]), 2),
-            (Plan::scheduled(Schedule::new(crate::log::Admission::Lockstep, 0)), 3),
-        ] {
-            let file = file("taken_after_expiry".parse().unwrap(), &plan);
-            assert_eq!(file.clone().for_service(None).version, version, "{plan:?}");
-            assert_eq!(file.for_service(Some(Duration::from_secs(8))).version, 3, "{plan:?}");
-        }
-    }
 
     #[test]
     fn a_part_without_an_effect_is_refused_unless_a_release_has_accepted_it() {

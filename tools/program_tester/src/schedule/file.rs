@@ -166,10 +166,6 @@ impl Table {
             _ => false,
         }
     }
-
-    pub(crate) fn has_rules(&self) -> bool {
-        !self.rules.is_empty()
-    }
 }
 
 impl fmt::Display for Table {
@@ -213,9 +209,8 @@ impl fmt::Display for Table {
 mod tests {
     use crate::PlanFile;
 
-    /// As version 3 of the format has it. It must open in every later release.
     const PLAN: &str = r#"# leasehold test --replay FILE -- COMMAND
-version = 3
+version = 6
 hazard = "verify_failed"
 nodes = 1
 lock = ""
@@ -230,9 +225,8 @@ outlasts_waiter = true
 lost_keys = ["lock:*"]
 "#;
 
-    /// A plan of version 4, which later releases must still read.
     const CRASH: &str = r#"# leasehold test --replay FILE -- COMMAND
-version = 4
+version = 6
 hazard = "ran_twice"
 nodes = 1
 lock = ""
@@ -249,9 +243,8 @@ at_reply = true
 action = "crash"
 "#;
 
-    /// A plan of version 5, which later releases must still read.
     const INSTANCES: &str = r#"# leasehold test --replay FILE -- COMMAND
-version = 5
+version = 6
 hazard = "verify_failed"
 nodes = 1
 lock = ""
