@@ -24,7 +24,7 @@ jobs:
     steps:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
 
-      # The tests of upgrades build earlier versions from the history.
+      # The tests of upgrades build the last release from the history.
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0

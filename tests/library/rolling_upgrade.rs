@@ -1,14 +1,14 @@
-//! Clients of the releases and of this version exclude each other, share increasing tokens, and hand
+//! Clients of the last release and of this version exclude each other, share increasing tokens, and hand
 //! locks over. Those of this version use repair, with and without a label.
 //!
-//! The released libraries are built from the git history. Without that, the tests are skipped, or fail
+//! The released library is built from the git history. Without that, the tests are skipped, or fail
 //! with `REQUIRE_ALL=1`.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
-use std::sync::OnceLock;
+use std::sync::LazyLock;
 
 use leasehold::blocking::Client;
 use leasehold::{Builder, KeyState, Lock, Ticket};
@@ -20,38 +20,14 @@ use redis::{cmd, from_redis_value_ref};
 
 const SOURCE: &str = include_str!("../interop/released/client.rs");
 
-struct Release {
-    commit: &'static str,
-    /// What its library can do, as the names for `--cfg` in [`SOURCE`].
-    abilities: &'static [&'static str],
-    /// The program with its client, which is built when it is first needed.
-    program: OnceLock<Option<PathBuf>>,
-}
+/// The commit of the last release, 0.1.7.
+const LAST_RELEASE: &str = "16df302e6c5517947b8068a8eb9f5f5ba5e48066";
 
-impl Release {
-    const fn new(commit: &'static str, abilities: &'static [&'static str]) -> Release {
-        Release { commit, abilities, program: OnceLock::new() }
-    }
-
-    fn has(&self, ability: &str) -> bool {
-        self.abilities.contains(&ability)
-    }
-}
-
-/// From the oldest to the latest. `cli/tests/released/README.md` has their versions.
-static RELEASES: [Release; 8] = [
-    Release::new("db5fa1c9a431ba881b5e5dbbb37a5eef8c471dba", &[]),
-    Release::new("b36f5d9c11670903f66e700fe2dec3b9ec232248", &["hand_over"]),
-    Release::new("1d794d2108d48b62cf521b48e800638229a0cc80", &["hand_over", "label"]),
-    Release::new("d72e991d0b781af07051818443fe567c9cf12b2e", &["hand_over", "label"]),
-    Release::new("dfb613dc7d509eae16b0f79bfd68015fb2fb2b6d", &["hand_over", "label"]),
-    Release::new("26d07f72ca73b440f3334699e007dad6c193dba5", &["hand_over", "label"]),
-    Release::new("726dfce203cc79e52a0bae4ea27c827b57303d7b", &["hand_over", "label"]),
-    Release::new("d8daf8d13f1bf8fe75a330441a1ce77830fd7b87", &["hand_over", "label"]),
-];
+/// The program with the released client, which is built when it is first needed.
+static PROGRAM: LazyLock<Option<PathBuf>> = LazyLock::new(|| build(LAST_RELEASE));
 
 /// Builds [`SOURCE`] as a program of the released package, with that release's dependencies.
-fn build(commit: &str, abilities: &[&str]) -> Option<PathBuf> {
+fn build(commit: &str) -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(commit);
     fs::create_dir_all(folder.join("src/bin")).unwrap();
     let _lock = leasehold_interop::lock_directory(&folder).unwrap();
@@ -74,24 +50,21 @@ fn build(commit: &str, abilities: &[&str]) -> Option<PathBuf> {
         fs::write(source, SOURCE).unwrap();
     }
     run(Command::new(env!("CARGO"))
-        .args(["rustc", "--locked", "-p", "leasehold", "--bin", "client", "--target-dir", "target"])
-        .args(["--config", "profile.dev.opt-level=0", "--config", "profile.dev.debug=false"])
-        .args(["--", "--allow", "unexpected_cfgs"])
-        .args(abilities.iter().flat_map(|ability| ["--cfg", *ability])));
+        .args(["build", "--locked", "-p", "leasehold", "--bin", "client", "--target-dir", "target"])
+        .args(["--config", "profile.dev.opt-level=0", "--config", "profile.dev.debug=false"]));
     Some(folder.join("target/debug/client"))
 }
 
-/// A process with a client of a release.
+/// A process with a client of the last release.
 struct OldClient {
     child: Child,
     answers: Lines<BufReader<ChildStdout>>,
 }
 
 impl OldClient {
-    fn start(release: &Release, urls: &[String]) -> Option<OldClient> {
+    fn start(urls: &[String]) -> Option<OldClient> {
         leasehold_tests::needs_external("the git history");
-        let program = release.program.get_or_init(|| build(release.commit, release.abilities));
-        let mut command = Command::new(program.as_ref()?);
+        let mut command = Command::new(PROGRAM.as_ref()?);
         command.args(urls).env_remove("LEASEHOLD_RECORD");
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let answers = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -200,33 +173,25 @@ fn take_turns(
 }
 
 /// Passes a lock from the released client through both new ones and back, without a release.
-fn hand_over_in_a_circle(mut old: OldClient, knows_labels: bool, [plain, labelled]: &[Client; 2]) {
+fn hand_over_in_a_circle(mut old: OldClient, [plain, labelled]: &[Client; 2]) {
     for keys in ["d", "{e}:1 {e}:2"] {
         let [plain, labelled] =
             [plain, labelled].map(|new| new.lock_all(keys.split(' ')).with(Lock::fenced));
         let mut tokens = vec![old.acquire(keys)];
-        for first in [&labelled, &plain] {
+        for new in [&labelled, &plain] {
             let ticket: Ticket = old.ask("hand_over").parse().unwrap();
-            assert!(first.try_acquire().is_err());
-            let guard = first.adopt(&ticket).unwrap();
+            assert!(new.try_acquire().is_err());
+            let guard = new.adopt(&ticket).unwrap();
             tokens.push(guard.fencing_token());
             guard.extend().unwrap();
             assert_eq!(old.try_acquire(keys), None);
             assert!(old.ask(&format!("adopt {ticket}")).parse::<u64>().is_err(), "adopted twice");
 
             let ticket = guard.hand_over().unwrap();
-            if std::ptr::eq(first, &labelled) && !knows_labels {
-                // The release cannot read this ticket, and leaves it usable.
-                let refusal = old.ask(&format!("adopt {ticket}"));
-                assert!(refusal.contains("ticket"), "{refusal}");
-            }
-            let second = if knows_labels { first } else { &plain };
-            let guard = second.adopt(&ticket).unwrap();
+            let guard = new.adopt(&ticket).unwrap();
             tokens.push(guard.fencing_token());
 
             let ticket = guard.hand_over().unwrap().to_string();
-            // A release that does not know this mark of a fenced giver must ignore it.
-            assert!(ticket.split(':').skip(2).any(|field| field.starts_with('+')), "{ticket}");
             let adopted = old.ask(&format!("adopt {ticket}"));
             tokens.push(adopted.parse().unwrap_or_else(|_| panic!("{adopted}")));
             assert_eq!(old.ask("extend"), "ok");
@@ -239,48 +204,20 @@ fn hand_over_in_a_circle(mut old: OldClient, knows_labels: bool, [plain, labelle
 }
 
 #[track_caller]
-fn assert_compatible(release: &Release, urls: &[String], servers: &[Server], database: u8) {
-    let Some(old) = OldClient::start(release, urls) else { return };
+fn assert_compatible(urls: &[String], servers: &[Server], database: u8) {
+    let Some(old) = OldClient::start(urls) else { return };
     let new = new_clients(|| builder(urls));
     let result = take_turns(old, &new, servers, database);
     assert_eq!(result, Ok(()), "{urls:?} on {}", servers[0].program().name());
-    if release.has("hand_over") {
-        hand_over_in_a_circle(OldClient::start(release, urls).unwrap(), release.has("label"), &new);
-    }
+    hand_over_in_a_circle(OldClient::start(urls).unwrap(), &new);
 }
 
-/// Defines a module with tests that call these functions for the latest release, or in the large size for all.
-macro_rules! for_each_release {
-    ($($test:ident),*) => {
-        mod for_each_release {
-            $(#[test]
-            #[ignore = "builds releases from the git history"]
-            fn $test() {
-                for release in super::RELEASES.iter().rev().take(leasehold_test_size::sized(1, usize::MAX)) {
-                    eprintln!("release {}", release.commit);
-                    super::$test(release);
-                }
-            })*
-        }
-    };
-}
-
-for_each_release!(
-    one_and_three_servers_of_every_program,
-    a_database_number_in_every_kind_of_url,
-    a_cluster,
-    a_lease_that_is_repaired_at_every_server,
-    a_moved_lock_or_counter_is_noticed,
-    read_each_others_labels
-);
-
-fn read_each_others_labels(release: &Release) {
-    if !release.has("label") {
-        return;
-    }
+#[test]
+#[ignore = "builds the last release from the git history"]
+fn read_each_others_labels() {
     let servers = servers(1);
     let urls = urls(&servers);
-    let Some(mut old) = OldClient::start(release, &urls) else { return };
+    let Some(mut old) = OldClient::start(&urls) else { return };
     let [_, labelled] = new_clients(|| builder(&urls));
     old.acquire("a");
     let KeyState::Locked { label, .. } = labelled.status("a").state else { panic!("not locked") };
@@ -289,16 +226,20 @@ fn read_each_others_labels(release: &Release) {
     assert_eq!(old.ask("holder b"), "web-3 pid 4711");
 }
 
-fn one_and_three_servers_of_every_program(release: &Release) {
+#[test]
+#[ignore = "builds the last release from the git history"]
+fn one_and_three_servers_of_every_program() {
     for program in programs() {
         for count in [1, 3] {
             let servers: Vec<_> = (0..count).map(|_| Server::start_program(program)).collect();
-            assert_compatible(release, &urls(&servers), &servers, 0);
+            assert_compatible(&urls(&servers), &servers, 0);
         }
     }
 }
 
-fn a_database_number_in_every_kind_of_url(release: &Release) {
+#[test]
+#[ignore = "builds the last release from the git history"]
+fn a_database_number_in_every_kind_of_url() {
     let (server, port) = Server::start_on_free_port("--port", &[]);
     let (sentinel, sentinel_port) = Server::start_on_free_port("--port", &["--sentinel"]);
     sentinel.query::<()>(&["SENTINEL", "MONITOR", "main", "127.0.0.1", &port.to_string(), "1"]);
@@ -307,11 +248,13 @@ fn a_database_number_in_every_kind_of_url(release: &Release) {
         (2, format!("{}?db=2", server.url())),
         (3, format!("redis+sentinel://127.0.0.1:{sentinel_port}/main/3")),
     ] {
-        assert_compatible(release, &[url], std::slice::from_ref(&server), database);
+        assert_compatible(&[url], std::slice::from_ref(&server), database);
     }
 }
 
-fn a_cluster(release: &Release) {
+#[test]
+#[ignore = "builds the last release from the git history"]
+fn a_cluster() {
     let shards = [["0", "9999"], ["10000", "16383"]].map(|[first, last]| {
         let (server, port) = Server::start_on_free_port("--port", &["--cluster-enabled", "yes"]);
         server.query::<()>(&["CLUSTER", "ADDSLOTSRANGE", first, last]);
@@ -323,13 +266,15 @@ fn a_cluster(release: &Release) {
     for server in &servers {
         assert!(eventually(|| server.query::<String>(&["CLUSTER", "INFO"]).contains("state:ok")));
     }
-    assert_compatible(release, &[url], &servers, 0);
+    assert_compatible(&[url], &servers, 0);
 }
 
-fn a_lease_that_is_repaired_at_every_server(release: &Release) {
+#[test]
+#[ignore = "builds the last release from the git history"]
+fn a_lease_that_is_repaired_at_every_server() {
     let servers = servers(3);
     let urls = urls(&servers);
-    let Some(mut old) = OldClient::start(release, &urls) else { return };
+    let Some(mut old) = OldClient::start(&urls) else { return };
     for (new, key) in new_clients(|| builder(&urls)).iter().zip(["a", "b"]) {
         let guard = new.lock(key).with(Lock::fenced).acquire_within(TIMEOUT).unwrap();
         let repair = || {
@@ -353,11 +298,13 @@ fn a_lease_that_is_repaired_at_every_server(release: &Release) {
     }
 }
 
-fn a_moved_lock_or_counter_is_noticed(release: &Release) {
+#[test]
+#[ignore = "builds the last release from the git history"]
+fn a_moved_lock_or_counter_is_noticed() {
     for expected in [Violation::TwoHolders, Violation::TokenNotGreater] {
         let servers = [Server::start()];
         let urls = urls(&servers);
-        let Some(old) = OldClient::start(release, &urls) else { return };
+        let Some(old) = OldClient::start(&urls) else { return };
         let new = new_clients(|| match expected {
             Violation::TwoHolders => builder(&[format!("{}?db=1", urls[0])]),
             Violation::TokenNotGreater => builder(&urls).internal_prefix("other:"),

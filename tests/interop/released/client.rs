@@ -1,9 +1,9 @@
-//! A client of a released library, built and driven by `tests/library/rolling_upgrade.rs`.
+//! A client of the last release of the library, built and driven by `tests/library/rolling_upgrade.rs`.
 //!
 //! The arguments are the URLs of the nodes. It answers each line of its input:
 //! `acquire KEY…` with the fencing token or the error, and `extend` and `release` with `ok`.
-//! With `--cfg hand_over`, it answers `hand_over` with a ticket, and `adopt TICKET` like `acquire`.
-//! With `--cfg label`, it has a label, and answers `holder KEY` with that of the key's holder.
+//! It answers `hand_over` with a ticket, and `adopt TICKET` like `acquire`.
+//! It has a label, and answers `holder KEY` with that of the key's holder.
 
 use std::error::Error;
 use std::io::{self, Write};
@@ -17,7 +17,6 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 fn main() -> Result<(), Box<dyn Error>> {
     let builder = leasehold::Client::builder().nodes(std::env::args().skip(1)).fresh_servers(true);
     let builder = builder.ttl(TTL).max_ttl(TTL).connect_timeout(TIMEOUT).node_timeout(TIMEOUT);
-    #[cfg(label)]
     let builder = builder.label("released: café");
     let client = Client::connect_with(builder.release_within(TIMEOUT))?;
     let mut held = None;
@@ -31,9 +30,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             },
             Some("extend") => held.as_ref().ok_or("no lock")?.extend().map(|_| "ok".to_owned())?,
             Some("release") => held.take().ok_or("no lock")?.release().map(|_| "ok".to_owned())?,
-            #[cfg(hand_over)]
             Some("hand_over") => held.take().ok_or("no lock")?.hand_over()?.to_string(),
-            #[cfg(hand_over)]
             Some("adopt") => match line["adopt ".len()..].parse::<leasehold::Ticket>() {
                 Ok(ticket) => {
                     let lock = client.lock_all(ticket.keys()).with(leasehold::Lock::fenced);
@@ -44,7 +41,6 @@ fn main() -> Result<(), Box<dyn Error>> {
                 }
                 Err(error) => error.to_string(),
             },
-            #[cfg(label)]
             Some("holder") => match client.status(words.next().ok_or("no key")?).state {
                 leasehold::KeyState::Locked { label: Some(label), .. } => label,
                 state => state.to_string(),
