@@ -9,7 +9,6 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::client::{Client, Shared};
 use crate::clock::{Clock, duration_of, span_of};
-use crate::compat::RemovedSettings;
 use crate::connect_error::{BadUrl, ConnectError, SettingsError, UrlProblem};
 use crate::defect::Defect;
 use crate::endpoint::{AddressMap, CredentialsProvider, Discovery, Endpoint, IntoEndpoint};
@@ -54,7 +53,6 @@ pub struct Builder {
     pub(crate) replicas: u8,
     recording_folder: Option<std::path::PathBuf>,
     recorder: ClientRecorder,
-    pub(crate) removed: RemovedSettings,
     #[cfg(feature = "testing")]
     observer: Option<crate::testing::Observer>,
 }
@@ -88,7 +86,6 @@ impl Default for Builder {
             replicas: 0,
             recording_folder: None,
             recorder: ClientRecorder::default(),
-            removed: RemovedSettings::default(),
             #[cfg(feature = "testing")]
             observer: None,
         }
@@ -180,8 +177,6 @@ impl Builder {
     /// The keys store the label behind the token, so it ends with the lease and needs no further command
     /// or permission. Clients with and without labels exclude each other. Everyone who may read the keys
     /// sees it, and any client can choose any label: put no secret in it, and grant nothing because of it.
-    ///
-    /// Versions without labels cannot adopt the [`Ticket`](crate::Ticket) of a client that has one.
     ///
     /// [`connect`](Self::connect) fails if the label is empty, has more than
     /// [`LABEL_MAX`](Self::LABEL_MAX) bytes, or contains control characters, line breaks or marks of
@@ -407,7 +402,6 @@ impl Builder {
         endpoints: Vec<Endpoint>,
         reply: oneshot::Sender<Result<(), ConnectError>>,
     ) -> Result<Shared, ConnectError> {
-        self.removed.check()?;
         let label = self.label.clone().transpose().map_err(SettingsError::Label)?;
         let config = Arc::new(self.options.config(endpoints.len())?);
         self.prefix.check(endpoints.iter().any(|endpoint| endpoint.topology().is_some()))?;

@@ -88,15 +88,12 @@ pub struct BadUrl {
     /// The URL, with `***` for every part that may contain a secret.
     pub url: String,
     /// What is wrong with it.
-    #[doc(hidden)]
-    pub problem: UrlProblem,
+    pub(crate) problem: UrlProblem,
 }
 
 /// Why a URL was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-#[doc(hidden)]
-pub enum UrlProblem {
+pub(crate) enum UrlProblem {
     #[error(
         "not a Redis URL; write redis://host:port, redis://user:password@host/db or unix:///path"
     )]
@@ -123,12 +120,8 @@ pub enum UrlProblem {
     Database,
     #[error("a cluster has only the database 0; remove the database from the URL")]
     ClusterDatabase,
-    #[error(
-        "?db={wanted} is not supported; end the path with /{wanted} instead. Older versions ignore \
-         the option and lock in database {in_path}: stop them first, or only remove the option to \
-         share their locks"
-    )]
-    DatabaseOption { wanted: i64, in_path: i64 },
+    #[error("?db={wanted} is not supported; end the path with /{wanted} instead")]
+    DatabaseOption { wanted: i64 },
     #[error(
         "the option ssl or tls does not match the scheme; remove it, and write rediss:// for TLS \
          or redis:// for none"
@@ -430,12 +423,6 @@ pub enum SettingsError {
         /// The TTL.
         ttl: Duration,
     },
-    /// The deprecated `redact_keys(true)` was set.
-    #[doc(hidden)]
-    RedactKeys,
-    /// The deprecated `extend(TouchOrSet)` was set.
-    #[doc(hidden)]
-    TouchOrSet,
     /// The TTL is longer than 24 hours.
     TtlTooLong(Duration),
     /// The minimum hold is longer than 24 hours.
@@ -469,18 +456,6 @@ impl fmt::Display for SettingsError {
                     f,
                     "a grace of {grace:?} is too long: a lease with a TTL of {ttl:?} is not valid for \
                      longer, so no work could start; choose a shorter grace or a longer TTL"
-                );
-            }
-            SettingsError::RedactKeys => {
-                return f.write_str(
-                    "redact_keys is no longer supported: logs, errors and recordings show keys; \
-                     remove the setting, and hash the secret parts of keys in all clients",
-                );
-            }
-            SettingsError::TouchOrSet => {
-                return f.write_str(
-                    "extend touch_or_set is no longer supported, because a late renewal could set a \
-                     released lock again; remove the setting, and use repair to restore lost keys",
                 );
             }
             SettingsError::TtlTooLong(ttl) => {

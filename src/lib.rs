@@ -49,7 +49,6 @@ pub mod blocking;
 mod builder;
 mod client;
 mod clock;
-mod compat;
 #[cfg(feature = "__conformance")]
 #[doc(hidden)]
 pub mod conformance;
@@ -86,21 +85,7 @@ pub use redis;
 #[cfg(feature = "tls")]
 pub use rustls;
 
-#[doc(hidden)]
-pub use leasehold_protocol as protocol;
-
-#[cfg(feature = "serde")]
-#[doc(hidden)]
-pub use compat::config::{ClientConfig, ExtendName};
-#[doc(hidden)]
-#[allow(deprecated, reason = "for the users of the first release")]
-pub use compat::driver;
-#[cfg(feature = "record")]
-#[doc(hidden)]
-#[allow(deprecated, reason = "for the users of the first release")]
-pub use compat::record;
-#[doc(hidden)]
-pub use connect_error::UrlProblem;
+use leasehold_protocol as protocol;
 
 pub use builder::Builder;
 pub use client::Client;

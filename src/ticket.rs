@@ -10,11 +10,10 @@ use crate::label::Label;
 
 /// The first field of the text, with the version of its format.
 const FORMAT: &str = "leasehold-ticket-1";
-/// The format with a label behind the token. Only a giver with a label writes it, because versions without
-/// labels refuse it.
+/// The format with a label behind the token.
 const LABELLED_FORMAT: &str = "leasehold-ticket-2";
 
-/// Before the milliseconds, if the giver had a fencing token. Earlier versions read it as their sign.
+/// Before the milliseconds, if the giver had a fencing token.
 const FENCED: &str = "+";
 
 /// The right to [adopt](crate::Lock::adopt) a lock that was [handed over](crate::Guard::hand_over).

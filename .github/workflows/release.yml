@@ -62,7 +62,7 @@ jobs:
           name: ${{ matrix.runner }}
           path: target/dist
 
-  # The quick tests of the commands, and those of the earlier releases, run against the program in the archive.
+  # The quick tests of the commands, and that of the files of all releases, run against the program in the archive.
   test:
     needs: build
     runs-on: ubuntu-latest
@@ -83,7 +83,7 @@ jobs:
           tar -C target -xzf target/dist/*.tar.gz
           export LEASEHOLD_BIN="$PWD/target/leasehold/bin/leasehold"
           cargo test --locked --test cli
-          cargo test --locked --test cli -- --ignored released_
+          cargo test --locked --test cli -- --ignored released
 
   publish:
     if: github.ref_type == 'tag'

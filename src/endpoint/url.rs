@@ -229,11 +229,10 @@ impl Settings {
         match (name, self.kind) {
             ("db", kind) => {
                 let wanted = self.parse_database(value)?;
-                let in_path = self.login.db();
-                // Older clients ignore this option. Obeying it would put their locks and ours in
+                // Some Redis clients ignore this option. Obeying it would put their locks and ours in
                 // different databases.
-                if kind != Kind::Socket && wanted != in_path {
-                    return Err(UrlProblem::DatabaseOption { wanted, in_path });
+                if kind != Kind::Socket && wanted != self.login.db() {
+                    return Err(UrlProblem::DatabaseOption { wanted });
                 }
                 self.login = self.login.set_db(wanted);
             }

@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use leasehold::testing::Nodes;
 use leasehold::testing::server::{Options, User, Version};
-use leasehold::{
-    AcquireError, Builder, Client, ClientConfig, KeyState, Loss, Retry, Ticket, WithLockError,
-};
+use leasehold::{AcquireError, Builder, Client, KeyState, Loss, Retry, Ticket, WithLockError};
 use leasehold_record::{Recorder, Recording, conform};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -106,12 +104,9 @@ async fn an_invalid_label_is_refused_with_the_rule() {
         ("a\nb", "U+000A"),
         ("a\u{200f}", "U+200F"),
     ] {
-        let config = serde_json::json!({ "nodes": [], "label": label });
-        let config: ClientConfig = serde_json::from_value(config).unwrap();
-        for builder in [Client::builder().label(label), config.into()] {
-            let error = builder.nodes(&nodes).connect().await.unwrap_err().to_string();
-            assert!(error.contains(expected), "{error}");
-        }
+        let builder = Client::builder().label(label).nodes(&nodes);
+        let error = builder.connect().await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
     }
 }
 

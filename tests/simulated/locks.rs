@@ -229,3 +229,15 @@ async fn events_report_changes_of_leases_and_nodes() {
     drop(client);
     assert_eq!(at_once(events.next()).await, None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn work_is_stopped_its_grace_before_the_lease_ends() {
+    let nodes = Nodes::start(3);
+    let client = Client::connect(&nodes).await.unwrap();
+    let started = tokio::time::Instant::now();
+    let lock = client.lock("k").no_renewal().grace(ms(4_000));
+    let error = lock.run(|_| std::future::pending::<()>()).await.unwrap_err();
+    assert!(matches!(error, WithLockError::Lost { loss: Loss::Expired, .. }), "{error:?}");
+    // The lease is valid for 9,898 ms.
+    assert!((ms(5_890)..ms(5_910)).contains(&started.elapsed()), "{:?}", started.elapsed());
+}

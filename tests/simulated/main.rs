@@ -14,7 +14,6 @@ mod discovery;
 mod event_reads;
 mod faults;
 mod fencing;
-mod first_release;
 mod hand_over;
 mod holders;
 mod hopeless;

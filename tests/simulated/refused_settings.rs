@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leasehold::testing::Nodes;
-use leasehold::{Builder, Client, ConnectError};
+use leasehold::{AcquireError, Builder, Client, ConnectError, SettingsError};
 use tokio::time::Instant;
 
 use crate::ms;
@@ -68,4 +68,23 @@ async fn without_a_reachable_majority_the_error_gives_a_reason_for_each_node() {
     for part in ["1 of 3", "no answer within 1s", "node-2: connection refused", "is running"] {
         assert!(text.contains(part), "{part}: {text}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_with_invalid_settings_is_refused_with_their_values() {
+    let nodes = Nodes::start(1);
+    let client = Client::connect(&nodes).await.unwrap();
+    let refusal = async |lock: leasehold::Lock| lock.acquire().await.unwrap_err();
+    let ttl = ms(10_000);
+    for grace in [ms(9_898), Duration::MAX] {
+        let error = refusal(client.lock("k").grace(grace)).await;
+        assert_eq!(error, AcquireError::Settings(SettingsError::Grace { grace, ttl }));
+    }
+    let error = refusal(client.lock("k").min_validity(ttl)).await;
+    let expected = SettingsError::MinValidity { minimum: ttl, ttl, validity: ms(9_898) };
+    assert_eq!(error, AcquireError::Settings(expected));
+    let error = refusal(client.lock_all(Vec::<String>::new())).await;
+    assert_eq!(error, AcquireError::Settings(SettingsError::NoKey));
+    let error = refusal(client.lock("k").ttl(ms(1))).await;
+    assert!(matches!(error, AcquireError::Settings(SettingsError::Rule(_))), "{error:?}");
 }

@@ -43,8 +43,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// Keeps the first steps. If that drops the calm phase, the scope loses it too, so that versions without
-    /// such a phase can read the trace.
+    /// Keeps the first steps. If that drops the calm phase, the scope loses it too.
     pub fn truncate(&mut self, steps: usize) {
         self.steps.truncate(steps);
         if !self.steps.iter().any(|line| line.step.starts_with("heal")) {

@@ -1,21 +1,14 @@
-//! What version 0.1.4 (commit 26d07f72) added to the public API: the data server of the feature
-//! `testing-data`, and tasks from `tokio::spawn`. The numbers in the tests are those that the release's
-//! library gave.
+//! A seed of `testing::simulate` gives the same run after a change to the library. If you change the runs on
+//! purpose, update the numbers here, and say so in the changelog.
 
 use std::panic::catch_unwind;
+use std::process::Command;
 use std::time::Duration;
 
 use leasehold::Client;
-use leasehold::testing::{Coverage, Process, Seeds, Sim, simulate};
+use leasehold::testing::{Coverage, FaultKind, Seeds, simulate};
 use redis::AsyncCommands;
 use redis::aio::MultiplexedConnection;
-
-use super::gives;
-
-fn connections(sim: &Sim, process: &Process) {
-    gives::<MultiplexedConnection>(sim.redis());
-    gives::<MultiplexedConnection>(process.redis());
-}
 
 #[derive(Clone, Copy, PartialEq)]
 enum Transfer {
@@ -63,7 +56,7 @@ fn transfers(seeds: Seeds, kind: Transfer) -> Coverage {
 }
 
 /// The virtual time of all runs also changes if only the delay of a message does.
-pub(super) fn assert_same_runs(coverage: &Coverage, expected: [u64; 4], virtual_time: &str) {
+fn assert_same_runs(coverage: &Coverage, expected: [u64; 4], virtual_time: &str) {
     let counts = [coverage.seeds(), coverage.leases(), coverage.lost_leases(), coverage.faults()];
     assert_eq!(counts, expected, "{coverage}");
     assert!(coverage.to_string().contains(virtual_time), "{coverage}");
@@ -91,4 +84,49 @@ fn a_transfer_in_two_steps_fails_at_the_same_seed_or_earlier() {
     assert!(message.contains("money has vanished"), "{message}");
     let seed: u64 = message.rsplit_once("LEASEHOLD_TEST_SEED=").unwrap().1.parse().unwrap();
     assert!(seed <= 6, "{message}");
+}
+
+#[test]
+fn the_variable_selects_one_seed() {
+    if std::env::var_os("LEASEHOLD_TEST_SEED").is_some() {
+        assert_eq!(transfers(Seeds::new(0..20), Transfer::Atomic).seeds(), 1);
+        return;
+    }
+    let mut this_test = Command::new(std::env::current_exe().unwrap());
+    this_test.arg("seeded_runs::the_variable_selects_one_seed").env("LEASEHOLD_TEST_SEED", "81");
+    let output = String::from_utf8(this_test.output().unwrap().stdout).unwrap();
+    assert!(output.contains("1 passed"), "{output}");
+}
+
+fn count_visits(seeds: Seeds) -> Coverage {
+    simulate(seeds, |sim| async move {
+        for _ in 0..2 {
+            sim.restartable_process(|process| async move {
+                let (url, restarts): (String, usize) = (process.redis_url(), process.restarts());
+                let work = |_lease| async move {
+                    let client = redis::Client::open(url)?;
+                    let mut data = client.get_multiplexed_async_connection().await?;
+                    redis::cmd("INCR").arg(format!("visits:{restarts}")).exec_async(&mut data).await
+                };
+                // Faults may fail a visit.
+                let _ = process.client().with_lock("visits", work).await;
+                Ok(())
+            });
+        }
+        sim.finished().await;
+        Ok(())
+    })
+}
+
+#[test]
+#[ignore = "slow"]
+fn processes_that_are_killed_pass_the_same_runs() {
+    assert_same_runs(&count_visits(Seeds::new(0..40)), [40, 108, 0, 192], "853.736 s");
+}
+
+#[test]
+#[ignore = "slow"]
+fn seeds_without_one_kind_of_fault_pass_the_same_runs() {
+    let coverage = count_visits(Seeds::new(0..40).without(FaultKind::Kill));
+    assert_same_runs(&coverage, [40, 80, 0, 172], "537.367 s");
 }
