@@ -55,7 +55,9 @@ jobs:
         if: ${{ failure() }}
         with:
           name: library
-          path: leasehold-results
+          path: |
+            leasehold-results
+            target/large-search/written
 
   # The whole program has dependencies in C, so only a Mac can show that it compiles for one.
   macos:
