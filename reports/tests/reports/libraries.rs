@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use leasehold_reports::libraries::{Faults, Library, Options, compare_libraries};
 use leasehold_tests::{done, lengthening, library_paths};
 
-use crate::program::PROGRAM;
+use crate::program::program;
 
 fn options(libraries: Vec<Library>, trial_ms: u64) -> Options {
-    let ours = vec![PROGRAM.into(), "library-worker".into()];
+    let ours = vec![program().into(), "library-worker".into()];
     let all_required = std::env::var("REQUIRE_ALL").is_ok_and(|all| all == "1");
     Options { ours, paths: library_paths(), trial_ms, seed: 158, libraries, all_required }
 }

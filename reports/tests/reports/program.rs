@@ -4,10 +4,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use leasehold_tests::binary;
 use leasehold_tests::command::Ended;
 use tempfile::TempDir;
 
-pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_leasehold-reports");
+/// The program is beside `leasehold`, so that `LEASEHOLD_BIN` chooses the build of both.
+pub(crate) fn program() -> PathBuf {
+    let path = binary().with_file_name("leasehold-reports");
+    path.canonicalize().unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
 
 fn committed_folder() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -15,7 +20,7 @@ fn committed_folder() -> &'static Path {
 
 /// A command that runs in the root of the repository, and writes its reports to `folder`.
 pub(crate) fn command(folder: &Path, arguments: &[&str]) -> Command {
-    let mut command = Command::new(PROGRAM);
+    let mut command = Command::new(program());
     command.arg("--folder").arg(folder).args(arguments).current_dir(committed_folder().join(".."));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
