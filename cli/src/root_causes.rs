@@ -51,7 +51,6 @@ pub(crate) fn json(explained: &[Explanation]) -> serde_json::Value {
             "step": explained.step,
             "client": explained.client,
             "reported": explained.reported.name(),
-            "cause": explained.cause.name(),
             "failure": explained.failure.id(),
             "explanation": explained.explanation(),
             "chain": reasons.collect::<Vec<_>>(),

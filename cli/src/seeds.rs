@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::str::FromStr;
 
+use leasehold_failures::former;
 use leasehold_protocol::{Extend, Mutant, Transport};
 use leasehold_sim::{Fault, Options, Profile, record, record_breaking};
 use leasehold_world::{Lifecycle, Property, Trace};
+use strum::VariantArray;
 
 use crate::exit::Failure;
 use crate::help::RESEARCH;
@@ -130,11 +132,9 @@ pub(crate) fn command_line(options: &Options) -> String {
 
 pub(crate) fn parse_property(name: &str) -> Result<Property, String> {
     Property::named(name).ok_or_else(|| {
-        let known = BTreeSet::from(Property::ALL.map(|property| property.failure().id()));
-        format!(
-            "not a failure that a seed can end with; choose one of: {}",
-            Vec::from_iter(known).join(", ")
-        )
+        let known = Property::VARIANTS.iter().map(|property| property.failure().id());
+        let known = Vec::from_iter(BTreeSet::from_iter(known));
+        format!("not a failure that a seed can end with; {}", former::FAILURES.advice(name, &known))
     })
 }
 

@@ -15,7 +15,7 @@ use leasehold_world::{Lifecycle, Role, Scope, ScopeError, Settings};
 use stateright::{Checker, HasDiscoveries, Model};
 
 /// The `always` property that #158 violates: "lock already taken" never comes from one's own release.
-const ISSUE_158: &str = "no stray message";
+const ISSUE_158: &str = "renewal_after_own_release";
 
 /// Three Redis nodes, and one client that acquires the lock, renews it once, and stops at any moment.
 fn model(lifecycle: Lifecycle) -> Result<WorldModel<3, 1>, ScopeError> {

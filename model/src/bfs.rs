@@ -13,6 +13,7 @@ use std::hash::{BuildHasher, BuildHasherDefault};
 
 use hashbrown::HashTable;
 use leasehold_world::{PortableHasher, Property, PropertySet};
+use strum::VariantArray;
 
 use crate::control::Control;
 use crate::model::{TickWorld, WorldModel};
@@ -288,7 +289,7 @@ impl<const N: usize, const C: usize> Search<N, C> {
 
     /// The properties that broke.
     pub fn broken(&self) -> impl Iterator<Item = Property> + '_ {
-        Property::ALL.into_iter().filter(|&property| self.nearest(property).is_some())
+        Property::VARIANTS.iter().copied().filter(|&property| self.nearest(property).is_some())
     }
 
     /// The states from the initial one to the nearest that breaks `property`. This is a path of the

@@ -22,10 +22,10 @@ use crate::dfs;
 use crate::model::TickWorld;
 
 /// The name of the property.
-pub const TOKENS_GROW: &str = "fencing tokens grow";
+pub const TOKENS_GROW: &str = "fencing_token_too_small";
 /// What has happened when it is violated.
 pub const VERDICT: &str = "a later holder got a fencing token that is not greater";
-const CONTRACT: &str = "contract";
+const CONTRACT: &str = "contract_broken";
 const BOTH_ACQUIRE: &str = "a second client acquires the lock after the first has used its token";
 
 const NODES: usize = 3;

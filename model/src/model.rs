@@ -7,6 +7,7 @@ use leasehold_protocol::Ticks;
 use leasehold_world::client::Ghost;
 use leasehold_world::{Client, Faults, Property, Scope, Step, World};
 use stateright::Model;
+use strum::VariantArray;
 
 use crate::findings::Findings;
 use crate::named_properties::named_properties;
@@ -104,7 +105,7 @@ impl<const N: usize, const C: usize> WorldModel<N, C> {
 
     /// The properties that apply to this scope. `Model::properties(&model)` has them in stateright's form.
     pub fn properties(&self) -> impl Iterator<Item = Property> + '_ {
-        Property::ALL.into_iter().filter(|property| property.applies(&self.scope))
+        Property::VARIANTS.iter().copied().filter(|property| property.applies(&self.scope))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The [properties](Property) of the world in stateright's form: `always` and `sometimes`, each with a name.
 //!
 //! A condition in stateright is a plain `fn`, which cannot capture its property. So each property
-//! gets functions of its own, with its index in [`Property::ALL`] as a constant parameter. They are
+//! gets functions of its own, with its index in [`Property::VARIANTS`] as a constant parameter. They are
 //! compiled only for the models that call [`named_properties`], which the [fast search](crate::dfs)
 //! does not.
 
@@ -9,6 +9,7 @@ use std::borrow::Borrow;
 
 use leasehold_world::{ClientSet, Property, PropertySet, covered};
 use stateright::Model;
+use strum::VariantArray;
 
 use crate::model::{TickWorld, WorldModel};
 
@@ -26,8 +27,8 @@ where
     // `if const` keeps the functions of the spare indices from being compiled.
     macro_rules! conditions {
         ($($index:literal)+) => {{
-            const { assert!(Property::ALL.len() <= [$($index),+].len(), "add more indices") };
-            [$(if const { $index < Property::ALL.len() } {
+            const { assert!(Property::VARIANTS.len() <= [$($index),+].len(), "add more indices") };
+            [$(if const { $index < Property::VARIANTS.len() } {
                 Some(Conditions {
                     holds: holds::<$index, M, N, C>,
                     is_reached: is_reached::<$index, M, N, C>,
@@ -45,7 +46,7 @@ where
     let scope = &model.borrow().scope;
     let mut always = Vec::new();
     let mut sometimes = Vec::new();
-    for (property, conditions) in Property::ALL.into_iter().zip(&conditions) {
+    for (property, conditions) in Property::VARIANTS.iter().copied().zip(&conditions) {
         if let Some(Conditions { holds, is_reached }) = *conditions
             && property.applies(scope)
         {
@@ -70,7 +71,7 @@ fn holds<const INDEX: usize, M, const N: usize, const C: usize>(model: &M, state
 where
     M: Model<State: Borrow<TickWorld<N, C>>> + Borrow<WorldModel<N, C>>,
 {
-    Property::ALL[INDEX].holds(state.borrow(), &model.borrow().scope)
+    Property::VARIANTS[INDEX].holds(state.borrow(), &model.borrow().scope)
 }
 
 /// Whether `state` shows the situation of the property at `INDEX`.
@@ -81,6 +82,6 @@ fn is_reached<const INDEX: usize, M, const N: usize, const C: usize>(
 where
     M: Model<State: Borrow<TickWorld<N, C>>> + Borrow<WorldModel<N, C>>,
 {
-    let wanted = PropertySet::of(&[Property::ALL[INDEX]]);
+    let wanted = PropertySet::of(&[Property::VARIANTS[INDEX]]);
     !covered(wanted, ClientSet::ALL, state.borrow(), &model.borrow().scope).is_empty()
 }

@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::de::{DeserializeOwned, Error};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::event_queue::EventQueue;
 use crate::options::Options;
@@ -67,6 +67,7 @@ pub struct Results<S: Statistics = Stats> {
     pub failed: u64,
     /// The sum of the hashes of all runs. It only depends on the seeds, the options and the
     /// version.
+    #[serde(flatten, serialize_with = "write_digest", deserialize_with = "read_digest")]
     pub digest: u64,
     /// The statistics over all runs.
     pub stats: S,
@@ -76,6 +77,27 @@ pub struct Results<S: Statistics = Stats> {
 
 fn is_zero(number: &u64) -> bool {
     *number == 0
+}
+
+/// Writes the digest in hexadecimal, because JavaScript would round the number.
+fn write_digest<S: Serializer>(digest: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map([("digest_hex", format!("{digest:016x}"))])
+}
+
+/// Reads the digest. Results that were stored up to 0.1.7 may have it only as a number.
+fn read_digest<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    #[derive(Deserialize)]
+    struct Stored {
+        digest_hex: Option<String>,
+        digest: Option<u64>,
+    }
+
+    let Stored { digest_hex, digest } = Stored::deserialize(deserializer)?;
+    let Some(hex) = digest_hex else {
+        return digest.ok_or_else(|| Error::missing_field("digest_hex"));
+    };
+    u64::from_str_radix(&hex, 16)
+        .map_err(|_| Error::custom(format!("the digest {hex:?} is not a hexadecimal number")))
 }
 
 /// Why results cannot be merged.

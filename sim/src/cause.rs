@@ -1,34 +1,53 @@
 //! The root causes of "lock already taken" errors and lost leases. `docs/internals/root-causes.md` explains how
 //! they are distinguished, with an example trace for each.
 
-use leasehold_world::{LockFailure, enum_table};
+use leasehold_failures::former;
+use leasehold_world::LockFailure;
+use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 use crate::stats::ReportKind;
 
-enum_table! {
-    /// The root cause of a "lock already taken" error or of a lost lease.
-    Cause;
-
+/// The root cause of a "lock already taken" error or of a lost lease.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, VariantArray,
+)]
+#[serde(into = "&str", try_from = "String")]
+pub enum Cause {
     /// A renewal was sent after the stop and executed after the release.
-    StrayRenewalAfterRelease "stray renewal after own release";
+    StrayRenewalAfterRelease,
     /// The next lease of the same client held the key.
-    OwnNextLease "own next lease";
+    OwnNextLease,
     /// The lease had expired, and another client had acquired the lock since.
-    TakenByAnother "taken by another after expiry";
+    TakenByAnother,
     /// The lease had expired, and no client held the lock.
-    ExpiredNobodyHolds "expired, nobody holds";
+    ExpiredNobodyHolds,
     /// A node had lost its data.
-    NodeLostState "node lost its state";
+    NodeLostState,
     /// A node's clock had run ahead of the client's by more than the drift allowance.
-    NodeClockAhead "node clock ran ahead or jumped";
+    NodeClockAhead,
     /// A command was executed late, twice or never.
-    LateOrRepeatedCommand "late or repeated command";
+    LateOrRepeatedCommand,
     /// Another client held the key. The lease had been released at that node, or was never stored
     /// there.
-    RealContention "real contention";
+    RealContention,
     /// The release of another lease deleted the key, because it did not compare values or both
     /// leases had the same value.
-    DeletedByAnother "deleted by another's release";
+    DeletedByAnother,
+}
+
+impl From<Cause> for &str {
+    fn from(cause: Cause) -> Self {
+        cause.failure().id()
+    }
+}
+
+impl TryFrom<String> for Cause {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Self, String> {
+        former::FAILURES.variant(&name)
+    }
 }
 
 impl Cause {

@@ -547,6 +547,8 @@ fn may_report_failure<I: WorldTime, const N: usize, const C: usize>(
 
 #[cfg(test)]
 mod tests {
+    use strum::VariantArray;
+
     use super::*;
 
     const OWN: fn() -> Value = || Value::new(0, 2);
@@ -588,7 +590,7 @@ mod tests {
             assert_eq!(cause_of(denials, after_stop), wanted, "{found:?} {state:?}");
         }
         let seen = |cause| cases.iter().any(|case| case.3 == cause);
-        assert!(Cause::ALL.into_iter().all(seen));
+        assert!(Cause::VARIANTS.iter().copied().all(seen));
     }
 
     #[test]

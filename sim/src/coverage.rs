@@ -3,6 +3,7 @@
 
 use leasehold_protocol::Extend;
 use leasehold_world::{Lifecycle, Property};
+use strum::VariantArray;
 
 use crate::campaign::{ENOUGH_FOR_RARE, ENOUGH_SEEDS};
 use crate::fault::{Fault, Frequency, Profile};
@@ -15,7 +16,7 @@ pub fn not_covered(stats: &Stats, options: &Options, runs: u64) -> Vec<&'static 
     if runs < ENOUGH_SEEDS {
         return Vec::new();
     }
-    let faults = Fault::ALL.into_iter().filter(|&fault| {
+    let faults = Fault::VARIANTS.iter().copied().filter(|&fault| {
         let used =
             fault.applies(options) && options.profile.frequency_of(fault) != Frequency::Never;
         used && stats.faults.of(fault) == 0
@@ -27,8 +28,10 @@ pub fn not_covered(stats: &Stats, options: &Options, runs: u64) -> Vec<&'static 
             reports.filter(|&it| expects_report(options, it) && stats.reports.of(it) == 0);
         missing.extend(reports.map(ReportKind::name));
         let is_rare = |property| property == Property::BoundedAcquire && options.clients == Some(1);
-        let properties =
-            Property::ALL.into_iter().filter(|&it| runs >= ENOUGH_FOR_RARE || !is_rare(it));
+        let properties = Property::VARIANTS
+            .iter()
+            .copied()
+            .filter(|&it| runs >= ENOUGH_FOR_RARE || !is_rare(it));
         let properties =
             properties.filter(|&it| expects_danger(options, it) && stats.coverage.of(it) == 0);
         missing.extend(properties.filter_map(Property::situation));

@@ -6,6 +6,7 @@ use leasehold_protocol::{Drift, Span};
 use leasehold_world::calm::Calm;
 use leasehold_world::lifecycle::WorkEnds;
 use leasehold_world::{Faults, Property, Role, Scope, Settings, Skew, Trace};
+use strum::VariantArray;
 
 use crate::campaign::{Results, campaign_of};
 use crate::fault::{Fault, FaultPlan, Frequency, Profile};
@@ -101,7 +102,7 @@ impl DescribedLock {
 
     pub fn faults(&self) -> impl Iterator<Item = Fault> {
         let mut budgets = self.scope.settings().faults;
-        Fault::ALL.into_iter().filter(move |fault| {
+        Fault::VARIANTS.iter().copied().filter(move |fault| {
             // A suspend only shares its budget with pauses.
             OF_MESSAGES.contains(fault)
                 || *fault == Fault::Jump && self.jump().is_some()

@@ -11,6 +11,7 @@ use leasehold_world::effects::Violation;
 use leasehold_world::message::{CAPACITY, Link};
 use leasehold_world::step::TaskMove;
 use leasehold_world::{Effects, MessageTags, Observer, Report, Step, World, WorldTime};
+use strum::VariantArray;
 
 use crate::clock::{Clock, NANOS, TrueTime};
 use crate::event_queue::{Event, EventQueue};
@@ -80,7 +81,7 @@ pub(crate) struct Engine<'a, I, const N: usize, const C: usize> {
     frozen_until: [TrueTime; N],
     restart_at: [TrueTime; N],
     /// How many times each fault can still occur.
-    budgets: [u8; Fault::ALL.len()],
+    budgets: [u8; Fault::VARIANTS.len()],
     /// The steps to choose from. Reused to avoid allocations.
     choices: Vec<Step<I, N, C>>,
     stats: RunStats,
@@ -107,7 +108,7 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
             partitions: Vec::new(),
             frozen_until: [0; N],
             restart_at: [0; N],
-            budgets: Fault::ALL.map(|fault| plan.faults[fault].max_count),
+            budgets: std::array::from_fn(|index| plan.faults[Fault::VARIANTS[index]].max_count),
             choices: Vec::new(),
             stats: RunStats::new(plan),
             leases: LeaseTracker::new(plan),
@@ -598,7 +599,7 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
             Fault::Scripts => {
                 self.try_take(Step::LoseScripts(node));
             }
-            Fault::Cancel => {
+            Fault::CancelledAcquisition => {
                 if !self.holds(client) {
                     self.try_take(Step::Stop(client));
                 }
@@ -666,7 +667,7 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
             self.users[c].acquisition_scheduled = false;
             self.users[c].started_at = self.world.clients[c].now;
             self.maybe_pause(client);
-            if self.sample_fault(Fault::Cancel).is_some() {
+            if self.sample_fault(Fault::CancelledAcquisition).is_some() {
                 // The timeouts of other libraries are far longer than most acquisitions.
                 let within = match self.plan.latency {
                     Latency::Uniform(_, slowest) if scope.is_custom() => 2 * slowest,
@@ -675,7 +676,12 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
                     }
                 };
                 let at = self.now + self.rng.below(within * NANOS);
-                let cancel = Event::Inject { fault: Fault::Cancel, client, node: 0, length: 0 };
+                let cancel = Event::Inject {
+                    fault: Fault::CancelledAcquisition,
+                    client,
+                    node: 0,
+                    length: 0,
+                };
                 self.schedule(at, cancel);
             }
         } else if self.users[c].busy_retries < MAX_BUSY_RETRIES && !scope.role(client).adopts {

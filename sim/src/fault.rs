@@ -6,8 +6,11 @@ use std::fmt;
 use std::ops::{Index, IndexMut};
 use std::str::FromStr;
 
+use leasehold_failures::former;
 use leasehold_protocol::{Span, Transport};
-use leasehold_world::{Faults, Lifecycle, enum_table};
+use leasehold_world::{Faults, Lifecycle};
+use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantArray};
 
 use crate::options::Options;
 use crate::rng::Rng;
@@ -15,49 +18,96 @@ use crate::rng::Rng;
 /// No limit.
 const ANY: u8 = u8::MAX;
 
-enum_table! {
-    /// A fault that can occur in a run.
-    ///
-    /// Probabilities are in parts per million of the occasions, the maximum duration is in percent of
-    /// the TTL. Each run draws its own values from these ranges.
-    Fault, row: (bool, (u32, u32), (u8, u8), Span);
-
-    //                      assumed probability           times        longest
+/// A fault that can occur in a run.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    Hash,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    IntoStaticStr,
+    VariantArray,
+)]
+#[serde(into = "&str", try_from = "String")]
+#[strum(serialize_all = "snake_case")]
+pub enum Fault {
     /// Messages are slow, or stuck for longer than a lease.
-    Delay     "delay",     (true,  (1_000, 100_000),     (ANY, ANY), 150);
+    Delay,
     /// A message never arrives, nor does anything after it on the same connection.
-    Loss      "loss",      (true,  (500, 20_000),        (1, 4),     0);
+    Loss,
     /// Some clients cannot reach some nodes, in one or both directions.
-    Partition "partition", (true,  (1_000, 10_000),      (ANY, ANY), 150);
+    Partition,
     /// A connection fails, and commands that were under way may still be executed.
-    Reset     "reset",     (true,  (5_000, 80_000),      (1, 8),     25);
+    Reset,
     /// A server restarts and keeps its data.
-    Crash     "crash",     (true,  (1_000, 10_000),      (1, 4),     200);
+    Crash,
     /// A server restarts without its data.
-    Amnesia   "amnesia",   (true,  (1_000, 10_000),      (1, 4),     200);
+    Amnesia,
     /// A server stops responding while its clock runs on.
-    Freeze    "freeze",    (true,  (500, 5_000),         (ANY, ANY), 150);
+    Freeze,
     /// A client process is paused while its clock runs on.
-    Pause     "pause",     (true,  (10_000, 150_000),    (1, 6),     150);
+    Pause,
     /// The machine of a client is suspended, and its clock stops.
-    Suspend   "suspend",   (false, (10_000, 150_000),    (1, 6),     150);
+    Suspend,
     /// The renewal task of a redsync client is paused between two steps.
-    Stall     "stall",     (true,  (20_000, 300_000),    (1, 6),     80);
+    Stall,
     /// The wall clock of a server jumps forward or back.
-    Jump      "jump",      (false, (2_000, 20_000),      (ANY, ANY), 200);
+    Jump,
     /// A client library resends a command by itself.
-    Resend    "resend",    (false, (5_000, 50_000),      (1, 6),     0);
+    Resend,
     /// A server loses its script cache.
-    Scripts   "scripts",   (true,  (2_000, 20_000),      (1, 6),     0);
+    Scripts,
     /// The user cancels an acquisition.
-    Cancel    "cancel",    (true,  (20_000, 300_000),    (1, 6),     0);
+    CancelledAcquisition,
     /// The next lease of a redsync client begins while its previous renewal task still runs.
-    Overlap   "overlap",   (true,  (100_000, 1_000_000), (1, 4),     0);
+    Overlap,
     /// A server refuses a command with an error.
-    Refusal   "refusal",   (true,  (5_000, 50_000),      (1, 6),     0);
+    Refusal,
+}
+
+impl TryFrom<String> for Fault {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Self, String> {
+        former::FAULTS.variant(&name)
+    }
 }
 
 impl Fault {
+    /// Its name in output, options and files.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    /// Whether the library must tolerate it, and the ranges from which each run draws its own values: the
+    /// probability in parts per million of the occasions, how often it may occur, and its longest duration in percent
+    /// of the TTL.
+    fn row(self) -> (bool, (u32, u32), (u8, u8), Span) {
+        match self {
+            Fault::Delay => (true, (1_000, 100_000), (ANY, ANY), 150),
+            Fault::Loss => (true, (500, 20_000), (1, 4), 0),
+            Fault::Partition => (true, (1_000, 10_000), (ANY, ANY), 150),
+            Fault::Reset => (true, (5_000, 80_000), (1, 8), 25),
+            Fault::Crash => (true, (1_000, 10_000), (1, 4), 200),
+            Fault::Amnesia => (true, (1_000, 10_000), (1, 4), 200),
+            Fault::Freeze => (true, (500, 5_000), (ANY, ANY), 150),
+            Fault::Pause => (true, (10_000, 150_000), (1, 6), 150),
+            Fault::Suspend => (false, (10_000, 150_000), (1, 6), 150),
+            Fault::Stall => (true, (20_000, 300_000), (1, 6), 80),
+            Fault::Jump => (false, (2_000, 20_000), (ANY, ANY), 200),
+            Fault::Resend => (false, (5_000, 50_000), (1, 6), 0),
+            Fault::Scripts => (true, (2_000, 20_000), (1, 6), 0),
+            Fault::CancelledAcquisition => (true, (20_000, 300_000), (1, 6), 0),
+            Fault::Overlap => (true, (100_000, 1_000_000), (1, 4), 0),
+            Fault::Refusal => (true, (5_000, 50_000), (1, 6), 0),
+        }
+    }
+
     /// Whether the library must tolerate the fault. It tolerates lost data only with the restart
     /// guard.
     pub fn is_assumed(self) -> bool {
@@ -70,7 +120,7 @@ impl Fault {
         match self {
             // Go-redsync has no restart guard, so it only loses data if the profile asks for it.
             Fault::Amnesia => joined || options.profile == Profile::Only(Fault::Amnesia),
-            Fault::Cancel | Fault::Refusal => joined,
+            Fault::CancelledAcquisition | Fault::Refusal => joined,
             Fault::Stall | Fault::Overlap => !joined,
             Fault::Reset => options.transport == Transport::Fifo,
             Fault::Delay
@@ -98,7 +148,7 @@ impl Fault {
             Fault::Resend => Some(&mut budgets.resends),
             Fault::Scripts => Some(&mut budgets.script_losses),
             Fault::Refusal => Some(&mut budgets.refusals),
-            Fault::Cancel => Some(&mut budgets.cancels),
+            Fault::CancelledAcquisition => Some(&mut budgets.cancels),
             Fault::Overlap => Some(&mut budgets.overlaps),
             Fault::Delay | Fault::Partition | Fault::Freeze | Fault::Jump => None,
         }
@@ -118,7 +168,7 @@ pub struct FaultRate {
 
 /// How often each fault occurs in one run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct FaultPlan([FaultRate; Fault::ALL.len()]);
+pub struct FaultPlan([FaultRate; Fault::VARIANTS.len()]);
 
 impl Index<Fault> for FaultPlan {
     type Output = FaultRate;
@@ -156,7 +206,7 @@ impl FaultPlan {
         let mut plan = FaultPlan::default();
         // Only its own profile has this fault, so it must not change what others draw.
         let mut separate = Rng::new(rng.clone().bits());
-        for fault in Fault::ALL {
+        for &fault in Fault::VARIANTS {
             let rng = if fault == Fault::Refusal { &mut separate } else { &mut *rng };
             let (_, (rare, often), (few, many), percent) = fault.row();
             let on = rng.chance(400_000);
@@ -178,7 +228,7 @@ impl FaultPlan {
     /// Returns how many times the world permits each fault: as often as the run may inject it.
     pub(crate) fn budgets(&self) -> Faults {
         let mut budgets = Faults { heals: 1, ..Faults::default() };
-        for fault in Fault::ALL.into_iter().filter(|&fault| self[fault].ppm > 0) {
+        for fault in Fault::VARIANTS.iter().copied().filter(|&fault| self[fault].ppm > 0) {
             if let Some(budget) = fault.budget_in(&mut budgets) {
                 *budget = budget.saturating_add(self[fault].max_count);
             }
@@ -237,7 +287,7 @@ impl Profile {
             Profile::Contention,
             Profile::HandOver,
         ];
-        named.into_iter().chain(Fault::ALL.map(Profile::Only))
+        named.into_iter().chain(Fault::VARIANTS.iter().copied().map(Profile::Only))
     }
 
     /// The name used on the command line.
@@ -360,7 +410,7 @@ mod tests {
     #[test]
     fn profiles_that_the_library_must_survive_violate_no_assumption() {
         for profile in Profile::all().filter(|profile| profile.is_assumed()) {
-            for fault in Fault::ALL.into_iter().filter(|fault| !fault.is_assumed()) {
+            for fault in Fault::VARIANTS.iter().copied().filter(|fault| !fault.is_assumed()) {
                 assert_eq!(
                     profile.frequency_of(fault),
                     Frequency::Never,

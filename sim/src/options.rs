@@ -1,8 +1,9 @@
 //! The options of the simulator. Everything else is drawn from the seed.
 
+use leasehold_failures::former;
 use leasehold_protocol::{Extend, Mutant, Transport};
 use leasehold_world::Lifecycle;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::fault::Profile;
 
@@ -14,7 +15,7 @@ pub const MAX_CLIENTS: usize = 64;
 #[serde(deny_unknown_fields)]
 pub struct Options {
     /// The faults to inject.
-    #[serde(with = "by_name")]
+    #[serde(serialize_with = "by_name::serialize", deserialize_with = "stored_profile")]
     pub profile: Profile,
     /// The program that the clients run.
     #[serde(with = "by_name")]
@@ -46,6 +47,13 @@ impl Default for Options {
             clients: None,
         }
     }
+}
+
+/// Reads the name of a profile, which may be the former name of its fault.
+fn stored_profile<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Profile, D::Error> {
+    let name = String::deserialize(deserializer)?;
+    let name = former::FAULTS.present(&name).next().unwrap_or(&name);
+    name.parse().map_err(serde::de::Error::custom)
 }
 
 /// Serializes a value by its name on the command line.

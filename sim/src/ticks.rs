@@ -59,7 +59,7 @@ fn faults(scope: &Scope, rng: &mut Rng) -> FaultPlan {
         (Fault::Stall, 2 * settings.renew_every),
         (Fault::Resend, 0),
         (Fault::Scripts, 0),
-        (Fault::Cancel, 0),
+        (Fault::CancelledAcquisition, 0),
         (Fault::Overlap, 0),
     ] {
         let max_count = fault.budget_in(&mut budgets).map_or(0, |budget| *budget);

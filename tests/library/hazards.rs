@@ -39,42 +39,42 @@ macro_rules! reproduced {
 }
 
 reproduced! {
-    "no stray message" {
+    "renewal_after_own_release" {
         stray_message_of_go_redsync: "go-redsync", late_renewal::stray_message;
         stray_message_of_bsm_redislock: "bsm-redislock", late_renewal::stray_message;
         stray_message_of_redis_py: "redis-py", late_renewal::stray_message;
         stray_message_of_node_redlock: "node-redlock", stray_message::while_the_script_is_loaded;
         stray_message_of_rslock: "rslock", stray_message::before_the_renewal_is_sent;
     }
-    "true cause" {
+    "false_lock_taken" {
         false_cause_of_go_redsync: "go-redsync", lost_key::is_reported_as_taken;
     }
-    "no orphan" {
+    "acquired_after_own_release" {
         orphan_of_go_redsync: "go-redsync", late_commands::orphan_after_timeout;
         orphan_of_bsm_redislock: "bsm-redislock", late_commands::orphan_after_timeout;
         orphan_of_redis_py: "redis-py", late_commands::orphan_after_reconnect;
         orphan_of_node_redlock: "node-redlock", late_commands::orphan_after_reconnect;
         orphan_of_rslock: "rslock", late_commands::orphan_after_reconnect;
     }
-    "no zombie" {
+    "renewal_recreates_key" {
         zombie_of_go_redsync: "go-redsync", late_renewal::zombie;
     }
-    "no revival" {
+    "no_revival" {
         revival_of_go_redsync: "go-redsync", late_renewal::revival;
     }
-    "no leftover" {
+    "key_left" {
         leftover_of_bsm_redislock: "bsm-redislock", late_commands::leftover;
     }
-    "window exclusion" {
+    "two_holders" {
         two_holders_of_rslock: "rslock", failed_renewal::admits_another_holder;
     }
-    "validity is backed" {
+    "held_without_majority" {
         unbacked_validity_of_rslock: "rslock", failed_renewal::deletes_a_valid_lock;
     }
-    "continuity" {
+    "holder_in_between" {
         holder_in_between_of_go_redsync: "go-redsync", lost_key::hides_another_holder;
     }
-    "bounded stop" {
+    "stop_without_timeout" {
         endless_stop_of_node_redlock: "node-redlock", endless_stop::in_using;
         endless_stop_of_redis_py: "redis-py", endless_stop::in_join;
     }
@@ -88,7 +88,8 @@ fn the_documentation_lists_what_is_reproduced() {
     let mut documented = Vec::new();
     for row in rows.take_while(|line| line.starts_with('|')) {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
-        documented.extend(cells[2].split(", ").map(|library| (library, cells[1])));
+        documented
+            .extend(cells[2].split(", ").map(|library| (library, cells[1].trim_matches('`'))));
     }
     assert_eq!(documented, REPRODUCED);
 }

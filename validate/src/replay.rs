@@ -716,7 +716,7 @@ scope {{"lifecycle":"joined","transport":"fifo","extend":"touch","nodes":1,"ttl"
             "run c0 n0 #0",
             "run c0 n0 #1",
         ];
-        let result = replay(&trace("ticks", r#""resets":2"#, &steps)).unwrap();
+        let result = replay(&trace("ticks", r#""reset":2"#, &steps)).unwrap();
         assert_eq!(result.difference, None, "{result:#?}");
     }
 
@@ -744,10 +744,10 @@ scope {{"lifecycle":"joined","transport":"fifo","extend":"touch","nodes":1,"ttl"
             "advance n 1 c 1 1",
         ];
         // A new connection loads the script again. Without one, extensions are refused.
-        let reconnected = ["forget n0", "reset c1 n0", "connect c1 n0", "tick c0", "run c0 n0 #0"];
-        let missing = ["tick c0", "resend c0 n0 #0", "forget n0", "run c0 n0 #0", "run c0 n0 #0"];
+        let reconnected = ["scripts n0", "reset c1 n0", "connect c1 n0", "tick c0", "run c0 n0 #0"];
+        let missing = ["tick c0", "resend c0 n0 #0", "scripts n0", "run c0 n0 #0", "run c0 n0 #0"];
         for (end, refused) in [(reconnected, 0), (missing, 2)] {
-            let faults = r#""resets":1,"resends":1,"script_losses":1"#;
+            let faults = r#""reset":1,"resend":1,"scripts":1"#;
             let result = replay(&trace("ticks", faults, &[renewal, end].concat())).unwrap();
             assert_eq!(result.difference, None, "{result:#?}");
             let replies = result.steps.iter().filter(|step| step.reply.contains("NOSCRIPT"));

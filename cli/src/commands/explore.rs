@@ -202,9 +202,9 @@ mod tests {
         let case = ScopeName::Quick.cases(Overrides::default()).remove(0);
         let scope = Scope::new(case.settings).unwrap();
         let model = ExplorerModel::<3, 1>(WorldModel::new(scope, Reduction::Time));
-        let wanted = stateright::HasDiscoveries::AnyOf(["no stray message"].into());
+        let wanted = stateright::HasDiscoveries::AnyOf(["renewal_after_own_release"].into());
         let checker = model.checker().finish_when(wanted).spawn_bfs().join();
-        let path = checker.discovery("no stray message").unwrap();
+        let path = checker.discovery("renewal_after_own_release").unwrap();
         let model = checker.model();
         let (state, step) = path.clone().into_vec().remove(0);
         let text = model.format_step(&state, step.unwrap()).unwrap();

@@ -48,7 +48,7 @@ pub(crate) struct ShrinkArgs {
     json: bool,
     #[command(flatten)]
     seed_options: SeedOptions,
-    /// Keep the steps with which the seed breaks this rule, such as "no orphan"
+    /// Keep the steps with which the seed has this failure, such as `two_holders`
     #[arg(long, value_parser = parse_property, help_heading = RESEARCH)]
     property: Option<Property>,
     /// The seed is one of `sim --client`
@@ -186,10 +186,9 @@ fn json(shrunk: &Shrunk, timeline: serde_json::Value) -> serde_json::Value {
         })
     };
     serde_json::json!({
-        "property": shrunk.property.name(),
         "verdict": shrunk.property.verdict(),
         "failure": failure_of(shrunk.property, &shrunk.trace).failure.id(),
-        "cause": shrunk.explanation.as_ref().map(|explained| explained.cause.name()),
+        "cause": shrunk.explanation.as_ref().map(|explained| explained.failure.id()),
         "explanation": shrunk.explanation.as_ref().map(|explained| explained.explanation()),
         "unit": shrunk.trace.unit,
         "before": extent(&shrunk.before),

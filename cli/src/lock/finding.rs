@@ -1,5 +1,6 @@
 //! A violated property of a user's lock: what it means, its trace, and what to do.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use leasehold_model::description::{Lines, Origin, Policy, Severity};
@@ -16,7 +17,7 @@ use crate::trace_file::{trace_name, write_trace};
 /// A property that a lock violates.
 #[derive(Debug, Serialize)]
 pub struct Finding {
-    #[serde(serialize_with = "by_name")]
+    #[serde(skip)]
     pub property: Property,
     #[serde(flatten, serialize_with = "by_ids")]
     pub named: Named,
@@ -49,10 +50,6 @@ pub struct Finding {
     /// `None` if the search for it was stopped.
     #[serde(skip)]
     pub(crate) trace: Option<Trace>,
-}
-
-fn by_name<S: Serializer>(property: &Property, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(property.name())
 }
 
 fn by_ids<S: Serializer>(named: &Named, serializer: S) -> Result<S::Ok, S::Error> {
@@ -100,12 +97,19 @@ impl Finding {
         }
     }
 
-    /// Writes the trace and its picture to files that are named after `prefix` and the failure.
-    pub(super) fn save(&mut self, folder: &Path, prefix: &str) -> Result<(), Failure> {
+    /// Writes the trace and its picture to files that are named after `prefix` and the failure. Two properties can
+    /// have one failure, so a name that is already among the `saved` ones gets a number.
+    pub(super) fn save(
+        &mut self,
+        folder: &Path,
+        prefix: &str,
+        saved: &mut BTreeSet<String>,
+    ) -> Result<(), Failure> {
         let Some(trace) = &self.trace else { return Ok(()) };
-        // Scripts rely on the released names, which are those of the properties.
-        write_trace(folder, &format!("{prefix} {}", self.property.name()), trace)?;
-        let name = trace_name(&format!("{prefix} {}", self.named.failure.id()));
+        let mut name = trace_name(&format!("{prefix} {}", self.named.failure.id()));
+        if !saved.insert(name.clone()) {
+            name += "-2";
+        }
         write_trace(folder, &name, trace)?;
         let path =
             |extension| Some(folder.join(format!("{name}.{extension}")).display().to_string());
@@ -189,7 +193,7 @@ impl Finding {
 /// A value for `--property`: the name of the failure, if that means only this property.
 pub(crate) fn property_word(property: Property, named: Named) -> String {
     let id = named.failure.id();
-    if Property::named(id) == Some(property) { id.to_owned() } else { trace_name(property.name()) }
+    if Property::named(id) == Some(property) { id.to_owned() } else { property.name().to_owned() }
 }
 
 /// One mistake is one error: returns the first finding of each severity and cause, with all

@@ -1,6 +1,7 @@
 //! The verdict on one file, from `check` or `sim`.
 
 use std::collections::BTreeSet;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use leasehold_model::description::{Caution, Description, Library, Lines, Policy, Severity};
@@ -141,7 +142,8 @@ impl Outcome {
         let mildest = if folder.is_some() { Severity::Warning } else { Severity::Error };
         let folder = folder.unwrap_or(Path::new(DEFAULT_FOLDER));
         let mut wanted = self.findings.iter_mut().filter(|finding| finding.severity <= mildest);
-        wanted.try_for_each(|finding| finding.save(folder, prefix))
+        let mut saved = BTreeSet::new();
+        wanted.try_for_each(|finding| finding.save(folder, prefix, &mut saved))
     }
 
     pub(crate) fn add_to<T: Serialize>(&self, report: &mut Report<T>, verbose: bool) {

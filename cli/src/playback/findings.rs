@@ -136,9 +136,9 @@ impl Findings {
     }
 
     pub(crate) fn json(&self) -> Value {
-        let each = self.all.iter().map(|Found { step, property, named, severity, remedy }| {
+        let each = self.all.iter().map(|Found { step, named, severity, remedy, .. }| {
             json!({
-                "step": step, "property": property.name(), "failure": named.failure.id(),
+                "step": step, "failure": named.failure.id(),
                 "cause": named.cause.map(LockFailure::id), "severity": severity, "remedy": remedy,
             })
         });

@@ -102,10 +102,9 @@ pub(crate) fn json(trace: &Trace, replayed: &Replay, explained: &[Explanation]) 
         })
     });
     let broken = |(at, property): &(usize, Property)| {
-        let (name, verdict) = (property.name(), property.verdict());
         let Named { failure, cause } = failure_of(*property, trace);
         serde_json::json!({
-            "step": at, "property": name, "verdict": verdict,
+            "step": at, "verdict": property.verdict(),
             "failure": failure.id(), "cause": cause.map(LockFailure::id),
         })
     };

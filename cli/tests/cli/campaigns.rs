@@ -112,13 +112,9 @@ fn a_replay_ends_with_the_violation_of_the_given_property() {
             &["replay", "1", "-v", "--lifecycle", "detached", "--property", property],
         )
     };
-    for (property, failure) in [
-        ("no renewal after stop", "renewal_after_stop"),
-        ("order at the node", "release_overtakes_renewal"),
-        ("no stray message", "renewal_after_own_release"),
-    ] {
-        assert_eq!(replay(property), replay(failure));
-        let (code, text) = replay(property);
+    for failure in ["renewal_after_stop", "release_overtakes_renewal", "renewal_after_own_release"]
+    {
+        let (code, text) = replay(failure);
         assert_eq!(code, 1);
         let last = text.lines().rfind(|line| line.contains("*** ")).unwrap();
         // Only the root causes and the remedy follow.
@@ -126,7 +122,7 @@ fn a_replay_ends_with_the_violation_of_the_given_property() {
         assert!(rest.starts_with("\nerror: ") || rest.starts_with("\nStep "), "{text}");
         assert!(text.contains(&format!("*** {failure}\n")), "{text}");
     }
-    let unbroken = ["replay", "1", "--property", "no orphan"];
+    let unbroken = ["replay", "1", "--property", "acquired_after_own_release"];
     refused(
         folder.path(),
         &unbroken,
@@ -135,7 +131,9 @@ fn a_replay_ends_with_the_violation_of_the_given_property() {
     );
     let unknown = ["replay", "1", "--property", "nothing"];
     refused(folder.path(), &unknown, 2, &["nothing", "acquired_after_own_release", "two_holders"]);
-    let file = ["replay", "x.trace", "--property", "no orphan"];
+    let former = ["replay", "1", "--property", "no-stray-message"];
+    refused(folder.path(), &former, 2, &["it is now called renewal_after_own_release"]);
+    let file = ["replay", "x.trace", "--property", "acquired_after_own_release"];
     refused(folder.path(), &file, 2, &["--property needs a seed", "x.trace"]);
 }
 

@@ -69,7 +69,7 @@ fn json_contains_the_same_causes() {
     let steps: Vec<u64> = explained.iter().map(|one| one["step"].as_u64().unwrap()).collect();
     assert_eq!(steps, [16, 20]);
     for one in explained {
-        assert_eq!(one["cause"], Cause::StrayRenewalAfterRelease.name());
+        assert_eq!(one["failure"], "renewal_after_own_release");
         assert_eq!(one["reported"], "lock already taken");
         let chain = one["chain"].as_array().unwrap();
         assert_eq!(chain.last().unwrap()["step"], one["step"]);

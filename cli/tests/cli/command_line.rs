@@ -213,10 +213,10 @@ fn the_scope_in_a_file_is_searched() {
     let roles = r#""roles": [{"starts": 1}, {"starts": 1}]"#;
     let ended = check_settings(
         folder.path(),
-        &format!(r#"{{"ttl": 2, {roles}, "faults": {{"crashes_losing": 1}}}}"#),
+        &format!(r#"{{"ttl": 2, {roles}, "faults": {{"amnesia": 1}}}}"#),
     );
     assert_eq!(ended.code, 1, "{ended:?}");
-    let violation = "error: file/joined/touch/fifo/mine: \"window exclusion\" must hold";
+    let violation = "error: file/joined/touch/fifo/mine: \"two_holders\" must hold";
     assert!(ended.stdout.contains(violation), "{}", ended.stdout);
 }
 
@@ -244,7 +244,7 @@ fn a_mutant_is_reported_with_the_case_and_the_violated_property() {
     assert_eq!(ended.code, 1, "{ended:?}");
     let is_report = |line: &str| {
         line.starts_with("error: faults/joined/touch/fifo/reset with KILL: ")
-            && line.contains("\"no orphan\"")
+            && line.contains("\"acquired_after_own_release\"")
     };
     assert!(ended.stdout.lines().any(is_report), "{}", ended.stdout);
     assert_eq!(entries(folder.path()), Vec::<PathBuf>::new());

@@ -87,7 +87,7 @@ fn every_mutant_is_killed_by_the_seed_in_the_table() {
 
 /// The traces whose pictures are committed although no page links them. `.gitignore` names them too.
 const GOLDEN: [&str; 2] =
-    ["exclusion-detached-touch-fifo-no-stray-message.trace", "deny-without-release.trace"];
+    ["exclusion-detached-touch-fifo-renewal_after_own_release.trace", "deny-without-release.trace"];
 
 #[test]
 #[ignore = "slow"]
@@ -120,7 +120,7 @@ fn every_trace_can_be_drawn_and_the_committed_diagrams_are_up_to_date() {
 /// The tutorial's picture is drawn by hand. Each of its parts names the step that it stands for.
 #[test]
 fn the_picture_in_the_readme_follows_the_shrunk_trace() {
-    let trace = "counterexamples/hazards-detached-touch-fifo-no-stray-message.trace";
+    let trace = "counterexamples/hazards-detached-touch-fifo-renewal_after_own_release.trace";
     let output = Command::new(binary()).arg("shrink").arg(reports().join(trace)).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let printed = String::from_utf8(output.stdout).unwrap();
@@ -136,8 +136,7 @@ fn the_picture_in_the_readme_follows_the_shrunk_trace() {
 fn the_file_name_contains_the_lifecycle_and_the_property() {
     for (name, trace) in counterexamples() {
         let settings = trace.scope.settings();
-        let dashed = |text: &str| text.replace(' ', "-");
-        let property = dashed(trace.breaks.map_or("", Property::name));
+        let property = trace.breaks.map_or("", Property::name);
         assert!(name.ends_with(&format!("-{property}.trace")), "{name}");
         for part in [&settings.lifecycle, &settings.extend, &settings.transport] {
             assert!(name.contains(&format!("-{part}-")), "{name} lacks {part}");

@@ -11,8 +11,9 @@ use leasehold_model::fencing::TOKENS_GROW;
 use leasehold_program_tester::Hazard;
 use leasehold_tests::command::{Ended, command, leasehold};
 use leasehold_world::{Named, Property, Trace, failure_of};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
+use strum::VariantArray;
 
 #[derive(Deserialize)]
 struct Entry {
@@ -25,7 +26,6 @@ struct Entry {
     language: Option<String>,
     code: Option<String>,
     in_recipes: bool,
-    aliases: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -74,8 +74,7 @@ fn in_one_line(text: &str) -> String {
 #[test]
 fn every_failure_that_a_command_can_print_has_an_entry() {
     let entries = entries("");
-    // Its name in tables and its name in JSON must both lead to the entry.
-    let check = |failure: LockFailure, names: [String; 2], commands: &[&str]| {
+    let check = |failure: LockFailure, commands: &[&str]| {
         let entry = entries.iter().find(|entry| entry.failure == failure.id()).unwrap();
         assert!(entry.steps.len() >= 2, "{failure:?}");
         assert_eq!(
@@ -85,55 +84,54 @@ fn every_failure_that_a_command_can_print_has_an_entry() {
         );
         let is_listed = entry.found_by.iter().any(|command| commands.contains(&command.as_str()));
         assert!(is_listed, "{failure:?} is found by one of {commands:?}");
-        for name in names {
-            assert!(LockFailure::all_named(&name).any(|named| named == failure), "{name}");
-        }
     };
-    fn names(name: &str, value: impl Serialize) -> [String; 2] {
-        [name.to_owned(), json!(value).as_str().unwrap().to_owned()]
-    }
     for &cause in Cause::ALL {
-        assert_eq!(json!(cause), cause.name());
-        check(cause.failure(), names(cause.name(), cause), &["diagnose", "fake"]);
+        assert_eq!(json!(cause), cause.failure().id());
+        check(cause.failure(), &["diagnose", "fake"]);
     }
     for &hazard in Hazard::ALL {
-        check(hazard.failure(), names(hazard.name(), hazard), &["test"]);
+        assert_eq!(json!(hazard), hazard.failure().id());
+        check(hazard.failure(), &["test"]);
     }
-    for property in Property::ALL {
+    for &property in Property::VARIANTS {
         let finder =
             if leasehold_world::PropertySet::PROGRESS.contains(property) { "sim" } else { "check" };
-        check(property.failure(), names(property.name(), property), &[finder]);
+        assert_eq!(json!(property), property.name());
+        assert_eq!(Property::named(property.name()), Some(property));
         for &failure in property.failures() {
-            check(failure, names(failure.id(), failure.id()), &[finder]);
+            check(failure, &[finder]);
             assert!(Property::all_named(failure.id()).any(|named| named == property));
         }
     }
     for cause in Named::CAUSES {
-        check(cause, names(cause.id(), cause.id()), &["check"]);
+        check(cause, &["check"]);
     }
-    for cause in leasehold_sim::Cause::ALL {
-        check(cause.failure(), names(cause.name(), cause), &["sim"]);
+    for cause in leasehold_sim::Cause::VARIANTS {
+        assert_eq!(json!(cause), cause.failure().id());
+        check(cause.failure(), &["sim"]);
     }
-    for kind in ViolationKind::ALL {
-        check(kind.failure(), names(kind.name(), kind), &["sim --client"]);
+    for kind in ViolationKind::VARIANTS {
+        assert_eq!(json!(kind), kind.failure().id());
+        check(kind.failure(), &["sim --client"]);
     }
-    for cause in leasehold_client_sim::Cause::ALL {
-        check(cause.failure(), names(cause.name(), cause), &["sim --client"]);
+    for cause in leasehold_client_sim::Cause::VARIANTS {
+        assert_eq!(json!(cause), cause.failure().id());
+        check(cause.failure(), &["sim --client"]);
     }
-    check(LockFailure::FencingTokenTooSmall, names(TOKENS_GROW, TOKENS_GROW), &["check"]);
+    assert_eq!(TOKENS_GROW, LockFailure::FencingTokenTooSmall.id());
+    check(LockFailure::FencingTokenTooSmall, &["check"]);
 }
 
 #[test]
 fn any_spelling_is_explained_and_a_mistake_gets_suggestions() {
-    for words in
-        ["no stray message", "[Renewal-After-Own-Release]", "stray renewal after own release"]
-    {
+    for words in ["renewal after own release", "[Renewal-After-Own-Release]", "no_revival"] {
         assert_eq!(entries(words)[0].failure, "renewal_after_own_release");
     }
-    assert_eq!(entries("own keys only").len(), 3);
-    for (words, suggestion) in
-        [("no orfan", "acquired_after_own_release"), ("pause", "works_after_pause")]
-    {
+    for (words, suggestion) in [
+        ("two_holdres", "two_holders"),
+        ("no orphan", "acquired_after_own_release"),
+        ("pause", "works_after_pause"),
+    ] {
         let ended = run(root(), &format!("explain {words}"));
         assert!(ended.code == 2 && ended.stderr.contains(suggestion), "{ended:?}");
     }
@@ -588,9 +586,6 @@ fn section(entry: &Entry) -> String {
         text += "\nThe [recipes](recipes.md) have this fix.\n";
     }
     text += &format!("\nFound by {}.", found_by.collect::<Vec<_>>().join(", "));
-    if !entry.aliases.is_empty() {
-        text += &format!(" Other names: `{}`.", entry.aliases.join("`, `"));
-    }
     text + "\n"
 }
 

@@ -121,7 +121,7 @@ fn a_destroyed_lease_is_only_an_error_with_a_second_holder() {
 
 #[test]
 fn a_late_del_that_frees_anothers_lock_is_an_error() {
-    for expiry in ["a0 SET k a NX PX 10; a0 sleep", "a0 acquire a; c0 FAKE ADVANCE 1h"] {
+    for expiry in ["a0 SET k a NX PX 10; a0 sleep", "a0 acquire a; c0 FAKE JUMP 1h"] {
         let steps = format!("{expiry}; b0 acquire b; a0 DEL k");
         assert_says(&["--nodes=1"], &steps, 1, "[deleted_by_anothers_release]");
     }

@@ -97,19 +97,19 @@ fn the_tutorial_shows_tested_code() {
 #[test]
 #[ignore = "slow"]
 fn the_recipe_has_two_holders_without_any_of_its_parts() {
-    for (part, instead, property, failure) in [
-        ("tries = 1", "", "window exclusion", "deleted_by_late_cleanup"),
-        ("at_expiry", "on_failure", "work exclusion", "works_after_expiry"),
-        ("at_expiry", "never", "work exclusion", "works_after_expiry"),
+    for (part, instead, failure, root) in [
+        ("tries = 1", "", "two_holders", "deleted_by_late_cleanup"),
+        ("at_expiry", "on_failure", "works_after_expiry", "works_after_expiry"),
+        ("at_expiry", "never", "works_after_expiry", "works_after_expiry"),
     ] {
         let folder = Folder::with("lock.toml", recipe().replace(part, instead));
         for command in ["check", "sim"] {
             let result = folder.json(&format!("{command} lock.toml"), 1);
             let first = &result.get("files").map_or(&result, |files| &files[0])["findings"][0];
-            assert_eq!(first["property"], property, "{command} {part}");
-            assert_eq!(first["cause"].as_str().or(first["failure"].as_str()), Some(failure));
+            assert_eq!(first["failure"], failure, "{command} {part}");
+            assert_eq!(first["cause"].as_str().or(first["failure"].as_str()), Some(root));
             assert!(first["remedy"].as_str().unwrap().contains(part), "{first}");
-            folder.expect(&format!("replay {}", first["trace_file"]), 1, failure);
+            folder.expect(&format!("replay {}", first["trace_file"]), 1, root);
         }
     }
 }
@@ -162,11 +162,11 @@ fn a_shrunk_trace_keeps_its_clocks_and_its_renewer() {
         "library = 'go-redsync'\nttl = '8s'\nrenew_every = '2s'\nlifecycle.work_ends = 'never'";
     let folder = Folder::with("lock.toml", text);
     let result = folder.json("sim lock.toml --seeds 700..800", 1);
-    for property in ["window exclusion", "work exclusion"] {
+    for failure in ["two_holders", "works_after_expiry"] {
         let mut findings = result["findings"].as_array().unwrap().iter();
-        let finding = findings.find(|finding| finding["property"] == property).unwrap();
+        let finding = findings.find(|finding| finding["failure"] == failure).unwrap();
         let trace: Trace = folder.read(finding["trace_file"].as_str().unwrap()).parse().unwrap();
-        assert!(trace.scope.renews() || property != "work exclusion", "{trace}");
+        assert!(trace.scope.renews() || failure != "works_after_expiry", "{trace}");
     }
 }
 
@@ -277,11 +277,12 @@ fn the_simulation_does_not_depend_on_threads() {
 
 #[test]
 fn the_file_denies_and_allows_and_harmless_steps_are_hidden() {
-    let folder = Folder::with("deny.toml", fix() + "[properties]\ndeny = ['no-orphan']");
+    let folder =
+        Folder::with("deny.toml", fix() + "[properties]\ndeny = ['acquired_after_own_release']");
     folder.expect("check deny.toml", 1, "error: denied by the file: An attempt stored");
     folder.write(
         "allow.toml",
-        fix() + "[properties]\nallow = ['no orphan', 'false_lock_taken', 'continuity']",
+        fix() + "[properties]\nallow = ['acquired_after_own_release', 'false_lock_taken', 'holder_in_between']",
     );
     let output = folder.run("check allow.toml", 0);
     let warnings = output.matches("warning").count();
@@ -303,9 +304,9 @@ fn a_check_that_checked_nothing_does_not_pass() {
     for (settings, reason) in [
         (r#""roles": [{}]"#, "no client acquired"),
         (r#""renew_every": 2, "roles": [{"starts": 1, "stops": true}]"#, "no renewal succeeded"),
-        (r#""faults": {"failovers": 1}"#, "\"failover\" never happened"),
-        (r#""faults": {"stalls": 255, "heals": 1}"#, "renewal task\" never happened"),
-        (r#""transport": "pooled", "faults": {"resets": 1}"#, "reset\" never happened"),
+        (r#""faults": {"failover": 1}"#, "\"failover\" never happened"),
+        (r#""faults": {"stall": 255, "heals": 1}"#, "renewal task\" never happened"),
+        (r#""transport": "pooled", "faults": {"reset": 1}"#, "reset\" never happened"),
         (r#""lifecycle": "detached""#, "lock already taken"),
     ] {
         let folder = Folder::with("mine.json", format!(r#"{{"ttl": 4, {settings}}}"#));
@@ -363,9 +364,7 @@ fn every_printed_name_of_a_property_is_accepted() {
     let folder = Folder::with("unused", "");
     let replayed = folder.replay_after("sim --lifecycle detached --seeds 0..100");
     assert!(replayed.contains("[renewal_after_own_release]"));
-    for name in
-        ["no stray message", "no-stray-message", "no_stray_message", "\"taken\" by own release"]
-    {
+    for name in ["renewal_after_own_release", "Renewal-After-Own-Release"] {
         assert_eq!(Property::named(name), Some(Property::NoStrayMessage));
     }
 }
@@ -428,7 +427,11 @@ fn annotations_point_to_the_line_and_artifacts_do_not_collide() {
     ] {
         assert!(ended.stdout.contains(line), "{}", ended.stdout);
     }
-    for name in ["lock-no-stray-message", "c-lock-no-stray-message", "lock-no-orphan"] {
+    for name in [
+        "lock-renewal_after_own_release",
+        "c-lock-renewal_after_own_release",
+        "lock-acquired_after_own_release",
+    ] {
         assert!(folder.read(&format!("a,b/out/{name}.svg")).starts_with("<svg"));
     }
 }
@@ -475,17 +478,17 @@ fn a_broken_obligation_is_confirmed_with_real_clients_or_marked_as_possible() {
             folder.run(&format!("replay {trace} --svg picture.svg"), 1);
             folder.run(&format!("shrink {trace}"), 0);
         }
-        let describe = |it: &Value| format!("{} {}", it["property"], it["possible_only"]);
+        let describe = |it: &Value| format!("{} {}", it["failure"], it["possible_only"]);
         findings.as_array().unwrap().iter().map(describe).collect::<Vec<_>>().join(", ")
     };
-    let amnesia = r#""faults": {"crashes_losing": 1}"#;
-    assert_eq!(check(amnesia), r#""window exclusion" false, "validity is backed" false"#);
+    let amnesia = r#""faults": {"amnesia": 1}"#;
+    assert_eq!(check(amnesia), r#""two_holders" false, "held_without_majority" false"#);
     // Only a client with a longer TTL would be harmed, and there is none.
     let short_guard = format!(r#"{amnesia}, "max_ttl": 5, "mutant": "guard-own-ttl""#);
-    assert_eq!(check(&short_guard), r#""closed nodes stay empty" true"#);
+    assert_eq!(check(&short_guard), r#""restart_not_guarded" true"#);
     let careless = check(r#""nodes": 3, "mutant": "foreign-is-granted""#);
     assert!(
-        careless.starts_with(r#""window exclusion" false"#) && !careless.contains("true"),
+        careless.starts_with(r#""two_holders" false"#) && !careless.contains("true"),
         "{careless}"
     );
 }
@@ -541,16 +544,15 @@ fn a_simulated_trace_has_the_durations_of_the_description() {
 
 #[test]
 #[ignore = "slow"]
-fn a_trace_has_the_name_of_its_error_and_its_released_name() {
+fn each_trace_is_saved_once_under_the_name_of_its_error() {
     let (folder, errors) = simulated_errors();
-    for error in errors {
-        let [new, released] = ["failure", "property"].map(|field| {
-            let name = error[field].as_str().unwrap().replace(' ', "-");
-            format!("counterexamples/my-lock-sim-{name}.trace")
-        });
-        assert_eq!(error["trace_file"], new);
-        assert_eq!(folder.read(&new), folder.read(&released));
+    for error in &errors {
+        let failure = error["failure"].as_str().unwrap();
+        assert_eq!(error["trace_file"], format!("counterexamples/my-lock-sim-{failure}.trace"));
+        assert_eq!(error.get("property"), None);
     }
+    let files = fs::read_dir(folder.path().join("counterexamples")).unwrap();
+    assert_eq!(files.count(), 2 * errors.len(), "a trace and a diagram for each error");
 }
 
 #[test]

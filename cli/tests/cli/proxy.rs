@@ -77,7 +77,7 @@ fn incr(client: &mut TcpStream) -> Result<String, ErrorKind> {
 #[test]
 fn faults_are_logged_and_counted() {
     let server = Server::start();
-    let options = ["--seed", "7", "--fault", "delay 1ms incr #1", "--fault", "drop-reply INCR #2"];
+    let options = ["--seed", "7", "--fault", "delay 1ms incr #1", "--fault", "reply_loss INCR #2"];
     let proxy = Proxy::start(&server.url(), &options);
     let mut client = proxy.client();
     assert_eq!(incr(&mut client).unwrap(), ":1\r\n");
@@ -88,13 +88,13 @@ fn faults_are_logged_and_counted() {
     let lines: Vec<&str> = stderr.lines().collect();
     assert_eq!(lines.len(), 2, "{stderr}");
     assert!(lines[0].contains("delay 1ms") && lines[0].contains("command=INCR"), "{stderr}");
-    assert!(lines[1].contains("drop-reply") && lines[1].contains("connection=1"), "{stderr}");
+    assert!(lines[1].contains("reply_loss") && lines[1].contains("connection=1"), "{stderr}");
     assert!(stdout.lines().all(|line| line.chars().count() <= 100), "{stdout}");
     let row =
         |at: usize| -> Vec<&str> { stdout.lines().nth(at).unwrap().split_whitespace().collect() };
     assert_eq!(row(1), ["│", "fault", "matched", "injected", "│"], "{stdout}");
     assert_eq!(row(3), ["│", "delay", "1ms", "incr", "#1", "2", "1", "│"], "{stdout}");
-    assert_eq!(row(4), ["│", "drop-reply", "INCR", "#2", "2", "1", "│"], "{stdout}");
+    assert_eq!(row(4), ["│", "reply_loss", "INCR", "#2", "2", "1", "│"], "{stdout}");
     assert!(stdout.contains("1 connection, "), "{stdout}");
 }
 

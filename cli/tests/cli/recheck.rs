@@ -1,6 +1,7 @@
 //! `replay --description` asks whether a lock still has a failure, and only a search says no.
 
 use serde_json::json;
+use strum::VariantArray;
 
 use crate::own_lock::Folder;
 
@@ -159,7 +160,7 @@ fn the_answer_has_the_name_that_was_asked_for() {
     let safe = crate::workflow::safe(leasehold_model::description::Library::Custom);
     let folder = Folder::with("lock.toml", safe.replace("release = 'compare'", "release = 'del'"));
     let ask = |name| format!("replay 0 --description lock.toml --property {name}");
-    for name in ["deleted_by_anothers_release", "own-keys-only"] {
+    for name in ["deleted_by_anothers_release", "changed_anothers_lock"] {
         folder.expect(&ask(name), 1, "lock.toml still has deleted_by_anothers_release");
     }
     folder.write("lock.toml", &safe);
@@ -215,7 +216,7 @@ fn a_late_renewal_under_another_name_is_not_denied() {
 fn the_clean_up_of_a_try_is_not_taken_for_the_release() {
     let is_blamed = |text: &str| {
         let result = Folder::with("lock.toml", on_three_nodes(text)).json("sim lock.toml", 1);
-        !result["stats"]["already_taken"]["stray_renewal_after_release"].is_null()
+        !result["stats"]["already_taken"]["renewal_after_own_release"].is_null()
     };
     assert_eq!([is_blamed(RACY), is_blamed(&joined())], [true, false]);
 }
@@ -224,8 +225,8 @@ fn the_clean_up_of_a_try_is_not_taken_for_the_release() {
 #[ignore = "slow"]
 fn every_cause_can_be_asked_for() {
     let folder = Folder::with("lock.toml", fixed());
-    let of_leases = leasehold_sim::Cause::ALL.map(leasehold_sim::Cause::failure);
-    for cause in of_leases.into_iter().chain(leasehold_world::Named::CAUSES).map(|it| it.id()) {
+    let of_leases = leasehold_sim::Cause::VARIANTS.iter().map(|cause| cause.failure());
+    for cause in of_leases.chain(leasehold_world::Named::CAUSES).map(|it| it.id()) {
         let answer = answer(&folder, &format!("0 --property {cause}"), &fixed(), 0);
         let is_expiry = matches!(cause, "taken_after_expiry" | "expired_nobody_holds");
         assert_eq!(answer["failure"], cause);

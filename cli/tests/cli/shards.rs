@@ -87,8 +87,8 @@ fn a_missing_shard_is_named_and_does_not_pass() {
 fn a_violation_is_final_and_the_merge_saves_its_trace() {
     let files = shards("check --scope hazards --lifecycle joined --mutant from-round-end");
     assert!(!files.path().join("counterexamples").exists());
-    assert_ends(&files, "merge 1.json", 1, "\"validity is backed\" must hold");
-    let trace = "counterexamples/hazards-joined-touch-fifo-validity-is-backed.trace";
+    assert_ends(&files, "merge 1.json", 1, "\"held_without_majority\" must hold");
+    let trace = "counterexamples/hazards-joined-touch-fifo-held_without_majority.trace";
     assert_ends(&files, &format!("replay {trace}"), 1, "held_without_majority");
 }
 
@@ -145,11 +145,12 @@ fn ranges_of_seeds_must_cover_what_the_merge_is_told() {
 }
 
 #[test]
-fn a_digest_that_javascript_has_rounded_is_restored() {
+fn a_rounded_digest_beside_the_exact_one_is_ignored() {
     let files = shards("sim --seeds 0..30");
     let exact = files.json("merge 1.json 2.json 3.json");
     let mut shard: Value = files.read("2.json").parse().unwrap();
-    shard["digest"] = (shard["digest"].as_u64().unwrap() ^ 1).into();
+    assert_eq!(shard.get("digest"), None);
+    shard["digest"] = 1.into();
     files.write("2.json", shard.to_string());
     assert_eq!(files.json("merge 1.json 2.json 3.json"), exact);
 }

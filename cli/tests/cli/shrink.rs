@@ -73,8 +73,8 @@ fn json_contains_the_same_result() {
     let folder = tempfile::tempdir().unwrap();
     let shrunk = printed(folder.path(), &[&["shrink"], &issue_158()[..], &["--json"]].concat(), 0);
     let json: serde_json::Value = serde_json::from_str(&shrunk).unwrap();
-    assert_eq!(json["property"], "no stray message");
-    assert_eq!(json["cause"], "stray renewal after own release");
+    assert_eq!(json["failure"], "renewal_after_own_release");
+    assert_eq!(json["cause"], "renewal_after_own_release");
     assert_eq!(json["truncated"], false);
     assert_eq!(json["before"]["nodes"], 3);
     let trace: Trace = json["trace"].as_str().unwrap().parse().unwrap();
@@ -161,7 +161,7 @@ fn the_error_names_the_invalid_line_of_an_edited_trace() {
     let short = renumber(&[&lines[..last], &lines[last + 1..]].concat());
     let short: Vec<&str> = short.iter().map(String::as_str).collect();
     let at = format!("line {last}: ");
-    let said = "not \"no stray message\" as the header says";
+    let said = "not \"renewal_after_own_release\" as the header says";
     check(file("short.trace", &short), &[&at, said, "put it back"]);
     // A trace without a violation.
     let no_header = |line: &&&str| !line.starts_with("breaks");

@@ -219,7 +219,7 @@ fn real_redis_shows_issue_158_and_its_fix() {
     let (replies, violations) =
         replay("tests/scenarios/02-release-overtakes-renewal-in-flight.trace");
     assert_eq!(replies, ["ok", "1", "-1"]);
-    assert!(violations.contains(&(12, "no stray message")), "{violations:?}");
+    assert!(violations.contains(&(12, "renewal_after_own_release")), "{violations:?}");
     // The release waits for the renewal's reply.
     let (replies, violations) =
         replay("validate/src/violations/traces/renewal-at-stop-pooled.trace");
@@ -229,7 +229,8 @@ fn real_redis_shows_issue_158_and_its_fix() {
 
 #[test]
 fn a_replay_shows_the_replies_of_the_servers() {
-    let trace = "reports/counterexamples/hazards-detached-touch-pooled-no-orphan.trace";
+    let trace =
+        "reports/counterexamples/hazards-detached-touch-pooled-acquired_after_own_release.trace";
     let output = validate(&[trace, "--verbose"]);
     let text = printed(&output);
     assert_eq!(output.status.code(), Some(0), "{output:?}");

@@ -63,8 +63,7 @@ fn replay_and_sim_give_each_seed_the_same_failures_and_severities() {
         let findings = |line: String| {
             let ended = folder.ended(&format!("{line} --json"));
             let output: Value = ended.stdout.parse().unwrap_or_else(|_| panic!("{ended:?}"));
-            let row =
-                |it: &Value| json!([it["severity"], it["property"], it["failure"], it["cause"]]);
+            let row = |it: &Value| json!([it["severity"], it["failure"], it["cause"]]);
             (ended.code, Vec::from_iter(output["findings"].as_array().unwrap().iter().map(row)))
         };
         let (_, simulated) = findings(format!("sim lock.toml --seeds {seed}..{}", seed + 1));

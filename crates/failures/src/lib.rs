@@ -4,60 +4,22 @@
 //! map them to a [`LockFailure`] to talk about them. The long texts of `leasehold explain` are in
 //! `cli/src/commands/explain`, so that editing them rebuilds only the program.
 
+pub mod former;
 pub mod log;
 mod paste;
 mod plural;
 mod table;
 
+use strum::VariantArray;
+
 pub use paste::remedy_for_pasted;
 pub use plural::counted;
 pub use table::LockFailure;
 
-macro_rules! failures {
-    ($($failure:ident $id:literal [$($alias:literal),*] $sentence:literal $remedy:expr;)*) => {
-        /// A way in which a lock fails.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-        pub enum LockFailure {
-            $(#[doc = $sentence] $failure,)*
-        }
-
-        impl LockFailure {
-            pub const ALL: &[LockFailure] = &[$(LockFailure::$failure,)*];
-
-            /// Its name in all output, files and options.
-            pub fn id(self) -> &'static str {
-                match self { $(LockFailure::$failure => $id,)* }
-            }
-
-            /// The other names that it has had in a release, or still has in JSON.
-            pub fn aliases(self) -> &'static [&'static str] {
-                match self { $(LockFailure::$failure => &[$($alias),*],)* }
-            }
-
-            /// What went wrong, in one sentence.
-            pub fn sentence(self) -> &'static str {
-                match self { $(LockFailure::$failure => $sentence,)* }
-            }
-
-            pub fn remedy(self) -> &'static str {
-                match self { $(LockFailure::$failure => $remedy,)* }
-            }
-        }
-    };
-}
-use failures;
-
 impl LockFailure {
-    /// The failure with this identifier or alias, in [any spelling](is_same_name).
+    /// The failure with this identifier, in [any spelling](is_same_name).
     pub fn named(name: &str) -> Option<LockFailure> {
-        LockFailure::all_named(name).next()
-    }
-
-    /// All failures with this name. A few aliases stand for several; no identifier does.
-    pub fn all_named(name: &str) -> impl Iterator<Item = LockFailure> {
-        let has_name =
-            move |failure: &LockFailure| failure.names().any(|known| is_same_name(known, name));
-        LockFailure::ALL.iter().copied().filter(has_name)
+        LockFailure::VARIANTS.iter().copied().find(|failure| is_same_name(failure.id(), name))
     }
 
     /// The known cause of a server's raw error reply to a command on a lock, such as
@@ -77,11 +39,6 @@ impl LockFailure {
             "BUSY" => Some(LockFailure::ServerStalled),
             _ => None,
         })
-    }
-
-    /// Its identifier, and then its aliases.
-    pub fn names(self) -> impl Iterator<Item = &'static str> {
-        [self.id()].into_iter().chain(self.aliases().iter().copied())
     }
 
     /// The sentence, followed by the identifier in brackets.
@@ -111,9 +68,10 @@ mod tests {
 
     #[test]
     fn an_identifier_names_one_failure() {
-        for &failure in LockFailure::ALL {
-            assert_eq!(LockFailure::all_named(failure.id()).collect::<Vec<_>>(), [failure]);
+        for &failure in LockFailure::VARIANTS {
+            assert_eq!(LockFailure::named(failure.id()), Some(failure));
             assert!(failure.sentence().ends_with('.') && failure.remedy().ends_with('.'));
+            assert!(!failure.sentence().contains('\n'), "{failure:?}");
         }
     }
 
@@ -134,7 +92,7 @@ mod tests {
 
     #[test]
     fn spelling_does_not_matter() {
-        for name in ["[no stray message]", "Renewal-After-Own-Release", "NoStrayMessage"] {
+        for name in ["[renewal after own release]", "Renewal-After-Own-Release"] {
             assert_eq!(LockFailure::named(name), Some(LockFailure::RenewalAfterOwnRelease));
         }
         assert_eq!(LockFailure::named("[]"), None);

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use leasehold_failures::LockFailure;
+use leasehold_failures::{LockFailure, former, is_same_name};
 use serde::Serialize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -109,13 +109,12 @@ impl Cause {
 impl FromStr for Cause {
     type Err = String;
 
-    /// Accepts every name of the failure, in any spelling.
+    /// Accepts the name of the failure, in any spelling.
     fn from_str(name: &str) -> Result<Cause, String> {
-        let is_named =
-            |cause: &Cause| LockFailure::all_named(name).any(|named| named == cause.failure());
-        Cause::ALL.iter().copied().find(is_named).ok_or_else(|| {
+        let cause = Cause::ALL.iter().copied().find(|cause| is_same_name(cause.name(), name));
+        cause.ok_or_else(|| {
             let names: Vec<&str> = Cause::ALL.iter().map(|cause| cause.name()).collect();
-            format!("choose one of {}", names.join(", "))
+            former::FAILURES.advice(name, &names)
         })
     }
 }

@@ -48,13 +48,14 @@ record! {
     }
 }
 
-const CLAIMED: &str = "validity is claimed";
-const CLOSED_STAYS_EMPTY: &str = "closed nodes stay empty";
+const CLAIMED: &str = "a believed lease has a claim on a majority";
+const CLOSED_STAYS_EMPTY: &str = "no key is created at a closed node";
 const MAJORITIES_MEET: &str = "two majorities share a node";
 
-/// What the theorem assumes. The first two are properties that the model checker tests.
+/// What the theorem assumes. The model checker tests the first two, as `open_to_others` and
+/// `restart_not_guarded`.
 ///
-/// Its third obligation, "own keys only", is not needed here. Without it, other clients could remove a
+/// Its third property, `changed_anothers_lock`, is not needed here. Without it, other clients could remove a
 /// client's key, which rivals cannot: the search would not cover them.
 pub const PREMISES: [&str; 3] = [CLAIMED, CLOSED_STAYS_EMPTY, MAJORITIES_MEET];
 

@@ -1,5 +1,6 @@
 //! The list `found` of a description: the errors that `init` has seen in the real program.
 
+use leasehold_failures::former;
 use leasehold_world::{LockFailure, Named, Property};
 
 use super::Description;
@@ -7,7 +8,7 @@ use super::fields::{Field, Result};
 
 pub(super) fn read(list: &Field<'_>) -> Result<Vec<LockFailure>> {
     let failure = |item: &Field<'_>| {
-        let named = item.as_str().and_then(LockFailure::named);
+        let named = item.as_str().and_then(|name| former::FAILURES.find(name, LockFailure::named));
         named.ok_or_else(|| item.invalid("is no failure; `leasehold explain` lists their names"))
     };
     list.items()?.iter().flatten().map(failure).collect()

@@ -69,10 +69,7 @@ impl Fault {
             return trace.scope.settings().faults.cancels > 0
                 && trace.steps.iter().any(|line| line.step.starts_with("stop"));
         }
-        trace.steps.iter().any(|line| {
-            let word = line.step.split_whitespace().next().unwrap_or_default();
-            self.name() == if line.step.ends_with(" lose") { Fault::Amnesia.name() } else { word }
-        })
+        trace.steps.iter().any(|line| line.step.split_whitespace().next() == Some(self.name()))
     }
 
     /// Lets the fault happen once.

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
+use leasehold_failures::former;
 use leasehold_protocol::{ConfigError, Extend, Span};
 use leasehold_world::lifecycle::{Calls, OnFailure, Operation, Tasks, WorkEnds};
 use leasehold_world::{
     Faults, Lifecycle, LockFailure, Named, Property, Role, Scope, ScopeError, Settings,
 };
+use strum::VariantArray;
 
 use super::cautions::{Caution, listed_fields};
 use super::fields::{Field, InvalidFile, Result, document, format_duration};
@@ -320,13 +322,13 @@ fn policy(table: &Field<'_>, preset: &'static Preset, found: &[LockFailure]) -> 
     }
     let mut allow = table.get("allow").items()?.unwrap_or_default();
     let allowed_cautions = allow.iter().filter_map(caution).collect();
-    let failure = |item: &Field<'_>| LockFailure::named(item.as_str()?);
+    let failure = |item: &Field<'_>| former::FAILURES.find(item.as_str()?, LockFailure::named);
     let allowed_by_name = allow.iter().filter_map(failure).collect();
     // Only the list `found` can have such a failure, and no property stands for it.
     let is_only_found = |item: &Field<'_>| {
         failure(item).is_some_and(|failure| {
             found.contains(&failure) && !super::found::can_be_stated(failure)
-        }) && Property::all_named(item.as_str().unwrap_or_default()).next().is_none()
+        }) && item.as_str().and_then(Property::stored_as).is_none()
     };
     allow.retain(|item| caution(item).is_none() && !is_only_found(item));
     let denied = properties(&deny, &[])?;
@@ -359,15 +361,22 @@ fn properties(items: &[Field<'_>], other_choices: &[&str]) -> Result<Vec<Propert
     let mut properties = Vec::new();
     for item in items {
         let name = item.as_str().unwrap_or_default();
-        let named: Vec<Property> = Property::all_named(name).filter(is_choice).collect();
+        let mut named = Vec::from_iter(Property::all_named(name));
         if named.is_empty() {
-            if LockFailure::named(name).is_some_and(|failure| Named::CAUSES.contains(&failure)) {
+            // A former name stands for one property, even if another one has the same failure.
+            named.extend(Property::stored_as(name));
+        }
+        named.retain(is_choice);
+        if named.is_empty() {
+            let failure = former::FAILURES.find(name, LockFailure::named);
+            if failure.is_some_and(|failure| Named::CAUSES.contains(&failure)) {
                 return Err(item.invalid(
                     "is only a cause, and can hide others; list the failure that stands before \"Cause:\", \
                      such as two_holders",
                 ));
             }
-            let known = Property::ALL.into_iter().filter(is_choice).flat_map(Property::failures);
+            let known =
+                Property::VARIANTS.iter().copied().filter(is_choice).flat_map(Property::failures);
             let mut ids: BTreeSet<&str> = known.map(|failure| failure.id()).collect();
             ids.extend(other_choices);
             let ids = Vec::from_iter(ids).join(", ");

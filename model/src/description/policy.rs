@@ -4,6 +4,9 @@ use leasehold_protocol::Extend;
 use leasehold_world::lifecycle::OnCancel;
 use leasehold_world::{LockFailure, Property, PropertySet, Scope, Trace, failure_of};
 use serde::Serialize;
+use strum::VariantArray;
+
+use super::Fault;
 
 /// What causes a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -93,7 +96,7 @@ impl Policy {
     /// The same rules, except that only a violation of these properties is an error.
     #[must_use]
     pub fn failing_only(self, properties: PropertySet) -> Policy {
-        Policy { denied: properties.collect(), allowed: Property::ALL.to_vec(), ..self }
+        Policy { denied: properties.collect(), allowed: Property::VARIANTS.to_vec(), ..self }
     }
 
     /// What a violation of `property` means.
@@ -111,5 +114,5 @@ impl Policy {
 
 /// Whether a server restarts without its data, or fails over.
 pub(super) fn loses_data(trace: &Trace) -> bool {
-    trace.steps.iter().any(|line| line.step.ends_with(" lose") || line.step.starts_with("failover"))
+    Fault::Amnesia.occurs_in(trace) || Fault::Failover.occurs_in(trace)
 }

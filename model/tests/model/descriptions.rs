@@ -39,22 +39,22 @@ fn errors(text: &str) -> String {
 fn the_search_tells_lifecycles_that_work_from_those_that_do_not() {
     let guarded = "take_mutex check_flag extend drop_mutex";
     for (renewer, stop, expected) in [
-        ("extend", "cancel release", "no stray message"),
+        ("extend", "cancel release", "renewal_after_own_release"),
         ("extend", "cancel join release", ""),
-        ("extend", "cancel release join", "no stray message"),
-        ("extend", "cancel sleep release", "no stray message"),
-        ("extend", "release", "no stray message"),
-        ("extend", "join cancel release", "stop ends"),
+        ("extend", "cancel release join", "renewal_after_own_release"),
+        ("extend", "cancel sleep release", "renewal_after_own_release"),
+        ("extend", "release", "renewal_after_own_release"),
+        ("extend", "join cancel release", "stop_deadlocks"),
         ("sleep extend", "cancel join release", ""),
-        ("sleep check_flag extend", "cancel release", "no stray message"),
+        ("sleep check_flag extend", "cancel release", "renewal_after_own_release"),
         (guarded, "take_mutex cancel release drop_mutex", ""),
         (guarded, "cancel take_mutex release drop_mutex", ""),
-        (guarded, "take_mutex release drop_mutex cancel", "no stray message"),
-        (guarded, "take_mutex cancel join release drop_mutex", "stop ends"),
+        (guarded, "take_mutex release drop_mutex cancel", "renewal_after_own_release"),
+        (guarded, "take_mutex cancel join release drop_mutex", "stop_deadlocks"),
         (
             "check_flag take_mutex extend drop_mutex",
             "take_mutex cancel release drop_mutex",
-            "no stray message",
+            "renewal_after_own_release",
         ),
     ] {
         let [renewer, stop] = [renewer, stop].map(|steps| steps.split(' ').collect::<Vec<_>>());
@@ -67,23 +67,29 @@ fn the_search_tells_lifecycles_that_work_from_those_that_do_not() {
 fn a_sleep_longer_than_every_timeout_is_no_fix() {
     let text =
         format!("{GO}nodes = 1\n[lifecycle]\nstop = ['cancel', 'sleep', 'release']\nsleep = '1m'");
-    assert_eq!(errors(&text), "no stray message");
+    assert_eq!(errors(&text), "renewal_after_own_release");
 }
 
 #[test]
 fn a_renewal_during_the_wait_does_not_count_as_after_the_stop() {
     let fixed = format!("{GO}{WAIT}");
-    assert_eq!(violated(&fixed, Severity::Harmless), ["order at the node", "no leftover"]);
-    assert_eq!(violated(&fixed, Severity::Warning), ["continuity", "no orphan", "true cause"]);
+    assert_eq!(violated(&fixed, Severity::Harmless), ["release_overtakes_renewal", "key_left"]);
+    assert_eq!(
+        violated(&fixed, Severity::Warning),
+        ["holder_in_between", "acquired_after_own_release", "false_lock_taken"]
+    );
 }
 
 #[test]
 fn a_limit_of_the_library_does_not_hide_the_same_harm_by_the_lifecycle() {
     let lock = format!("{GO}options.set_nx_on_extend = true\n");
     // If a rival takes the key after the release, "lock already taken" is true, and no stray message.
-    assert_eq!(errors(&format!("{lock}nodes = 1")), "no revival");
+    assert_eq!(errors(&format!("{lock}nodes = 1")), "no_revival");
     assert_eq!(errors(&format!("{lock}{WAIT}")), "");
-    assert_eq!(errors(&format!("{lock}{WAIT}properties.deny = ['no zombie']")), "no zombie");
+    assert_eq!(
+        errors(&format!("{lock}{WAIT}properties.deny = ['renewal_recreates_key']")),
+        "renewal_recreates_key"
+    );
 }
 
 #[test]
@@ -91,14 +97,17 @@ fn a_limit_of_the_library_does_not_hide_the_same_harm_by_the_lifecycle() {
 fn options_and_faults_change_the_verdict() {
     let two_holders = TWO_HOLDERS;
     for (field, expected) in [
-        ("lifecycle.on_failure = 'quit'", "failed renewals are retried"),
+        ("lifecycle.on_failure = 'quit'", "renewer_dies"),
         ("lifecycle.on_failure = 'quit'\nlifecycle.work_ends = 'at_expiry'", ""),
         ("lifecycle.on_failure = 'stop'", ""),
         ("faults = ['amnesia']", two_holders),
         ("faults = ['failover']", two_holders),
         ("faults = ['crash']", ""),
-        ("properties.deny = ['bounded stop']", ""),
-        ("properties.deny = ['bounded stop']\ntimeouts.command = 'never'", "bounded stop"),
+        ("properties.deny = ['stop_without_timeout']", ""),
+        (
+            "properties.deny = ['stop_without_timeout']\ntimeouts.command = 'never'",
+            "stop_without_timeout",
+        ),
     ] {
         assert_eq!(errors(&format!("{GO}nodes = 1\n{WAIT}{field}")), expected, "{field}");
     }
@@ -107,7 +116,7 @@ fn options_and_faults_change_the_verdict() {
     assert_eq!(errors(&format!("{ours}options.restart_guard = true")), "");
 }
 
-const TWO_HOLDERS: &str = "window exclusion, validity is backed";
+const TWO_HOLDERS: &str = "two_holders, held_without_majority";
 
 #[test]
 fn only_work_that_ends_at_expiry_has_one_holder() {
@@ -117,9 +126,11 @@ fn only_work_that_ends_at_expiry_has_one_holder() {
         "library = 'redis-py'\nttl = '20ms'\nrenew_every = 'never'\n".to_owned(),
         "library = 'node-redlock'\nnodes = 1\nttl = '8s'\nrenew_every = 'never'\n".to_owned(),
     ] {
-        for (ends, expected) in
-            [("at_expiry", ""), ("on_failure", "work exclusion"), ("never", "work exclusion")]
-        {
+        for (ends, expected) in [
+            ("at_expiry", ""),
+            ("on_failure", "works_after_expiry"),
+            ("never", "works_after_expiry"),
+        ] {
             assert_eq!(
                 errors(&format!("{lock}lifecycle.work_ends = '{ends}'")),
                 expected,
@@ -129,7 +140,8 @@ fn only_work_that_ends_at_expiry_has_one_holder() {
         assert!(lock.parse::<Description>().unwrap().assumption().is_some(), "{lock}");
     }
     // Leasehold's only failure is the loss, which it reports in time.
-    for (ends, expected) in [("at_expiry", ""), ("on_failure", ""), ("never", "work exclusion")] {
+    for (ends, expected) in [("at_expiry", ""), ("on_failure", ""), ("never", "works_after_expiry")]
+    {
         let text =
             format!("library = 'leasehold'\nnodes = 1\nttl = '8s'\nlifecycle.work_ends = '{ends}'");
         assert_eq!(errors(&text), expected, "{ends}");
@@ -138,7 +150,7 @@ fn only_work_that_ends_at_expiry_has_one_holder() {
 
 #[test]
 fn a_function_that_runs_the_work_decides_when_it_ends() {
-    for (library, expected) in [("node-redlock", "work exclusion"), ("rslock", "")] {
+    for (library, expected) in [("node-redlock", "works_after_expiry"), ("rslock", "")] {
         let text = format!("library = '{library}'\nnodes = 1\nttl = '8s'\noptions.tries = 1\n");
         assert_eq!(errors(&text), expected);
         assert_eq!(text.parse::<Description>().unwrap().assumption(), None);
@@ -147,7 +159,7 @@ fn a_function_that_runs_the_work_decides_when_it_ends() {
         assert!(error.problem.contains("runs the work and decides"), "{error}");
     }
     let paused = "library = 'rslock'\nnodes = 1\nttl = '8s'\noptions.tries = 1\nfaults = ['pause']";
-    assert_eq!(errors(paused), "work exclusion");
+    assert_eq!(errors(paused), "works_after_expiry");
     let error =
         format!("library = 'redisson'\nttl = '8s'\n{WAIT}").parse::<Description>().unwrap_err();
     assert!(error.problem.contains("only the watchdog can renew"), "{error}");
@@ -185,15 +197,15 @@ fn late_grants_and_tied_votes_are_found_where_the_library_has_them() {
             "library = '{library}'\nnodes = 1\nttl = '8s'\nrenew_every = 'never'\ntimeouts.command = 'never'"
         );
         assert_eq!(
-            violated(&text, Severity::Warning).contains(&"timely grant"),
+            violated(&text, Severity::Warning).contains(&"starts_after_expiry"),
             is_accepted,
             "{library}"
         );
     }
     for (library, nodes, expected) in [
-        ("node-redlock", 2, "calls end"),
+        ("node-redlock", 2, "hangs_on_tied_vote"),
         ("node-redlock", 3, ""),
-        ("node-redlock", 4, "calls end"),
+        ("node-redlock", 4, "hangs_on_tied_vote"),
         ("rslock", 2, ""),
     ] {
         let text = format!(
@@ -208,8 +220,8 @@ fn a_home_made_lock_passes_only_if_it_names_every_safe_choice() {
     let safe = ["token = 'unique'", "acquire = 'set_nx_px'", "release = 'compare'"];
     let lock = "library = 'custom'\nttl = '8s'\nrenew_every = 'never'\n[options]\n";
     assert_eq!(errors(&format!("{lock}{}", safe.join("\n"))), "");
-    let foreign = "window exclusion, validity is backed, own keys only";
-    for (index, expected) in [foreign, "residue", foreign].into_iter().enumerate() {
+    let foreign = "two_holders, held_without_majority, changed_anothers_lock";
+    for (index, expected) in [foreign, "key_outlives_ttl", foreign].into_iter().enumerate() {
         let mut options = safe;
         options[index] = "";
         assert_eq!(errors(&format!("{lock}{}", options.join("\n"))), expected, "{options:?}");
@@ -287,10 +299,13 @@ fn an_error_names_the_line_the_field_and_a_remedy() {
         ("work_ends = 'never'", "work_ends: unknown field; move it below the line [lifecycle]"),
         ("options.token = 'unique'", "options.token: unknown field; only other libraries have it"),
         (
-            "lifecycle.allow = ['no orphan']",
+            "lifecycle.allow = ['acquired_after_own_release']",
             "lifecycle.allow: unknown field; move it below the line [properties]",
         ),
-        ("deny = ['no orphan']", "deny: unknown field; move it below the line [properties]"),
+        (
+            "deny = ['acquired_after_own_release']",
+            "deny: unknown field; move it below the line [properties]",
+        ),
         ("options.nodes = 3", "options.nodes: unknown field; move it above the first [table]"),
         (
             "properties.allow = ['restarted_empty']",
@@ -308,7 +323,10 @@ fn an_error_names_the_line_the_field_and_a_remedy() {
             "lifecycle.renewer: the mutex is unbalanced",
         ),
         ("lifecycle.sleep = '1s'", "lifecycle.sleep: has no effect"),
-        ("properties.allow = ['contract']", "properties.allow: 'contract' is not possible"),
+        (
+            "properties.allow = ['contract_broken']",
+            "properties.allow: 'contract_broken' is not possible",
+        ),
     ] {
         let text = format!("library = 'go-redsync'\nttl = '8s'\n{line}");
         let error = text.parse::<Description>().unwrap_err().to_string();
@@ -327,9 +345,23 @@ fn ordinary_spellings_and_all_names_of_a_failure_mean_the_same() {
         let description: Description = text.parse().unwrap();
         (description.library, description.with_faults(), description.policy.denied)
     };
-    let usual = read(["go-redsync", "90s", "never", "no orphan"]);
+    let usual = read(["go-redsync", "90s", "never", "acquired_after_own_release"]);
     assert_eq!(read(["redsync", "90S", "Never", "acquired_after_own_release"]), usual);
     assert_eq!(read(["Go_Redsync", "PT1M30S", " NEVER", "[No-Orphan]"]), usual);
+}
+
+#[test]
+fn a_former_name_stands_for_only_its_own_property() {
+    let denied = |name: &str| {
+        let text = format!("library = 'go-redsync'\nttl = '8s'\nproperties.deny = ['{name}']");
+        text.parse::<Description>().unwrap().policy.denied
+    };
+    assert_eq!(denied("no stray message"), [Property::NoStrayMessage]);
+    assert_eq!(denied("revival"), [Property::NoRevival]);
+    assert_eq!(
+        denied("renewal_after_own_release"),
+        [Property::NoStrayMessage, Property::NoRevival]
+    );
 }
 
 proptest! {

@@ -10,6 +10,7 @@ use leasehold_world::{
     ClientSet, Faults, Lifecycle, Property, PropertySet, Role, Scope, Settings, covered,
 };
 use stateright::{Checker, Expectation, Model};
+use strum::VariantArray;
 
 #[path = "../../examples/detached_renewer.rs"]
 mod example;
@@ -55,7 +56,7 @@ fn plain_search(scope: &Scope) -> Verdict {
     let checker = model(scope).checker().spawn_dfs().join();
     let discoveries = checker.discoveries();
     // Verdicts cannot tell apart two properties that always go together, but their states can.
-    for property in Property::ALL {
+    for &property in Property::VARIANTS {
         if let Some(path) = discoveries.get(property.name()) {
             assert!(!property.holds(path.last_state(), scope), "{property:?} is not violated");
         }
@@ -91,7 +92,7 @@ fn both_searches_agree_on_every_property() {
 
     // A condition that never changes its answer could belong to any property.
     let mut missing = Vec::new();
-    for property in Property::ALL {
+    for &property in Property::VARIANTS {
         let name = property.name();
         if !verdicts.iter().any(|it| it.kept.contains(&name)) {
             missing.push(format!("keeps {name:?}"));
@@ -166,7 +167,7 @@ fn library_and_mutants() -> Vec<Settings> {
         retrying(joined()),
         retrying(mutant(Mutant::NoRetryAfterFailure)),
         Settings { renews_any_time: true, ..overflowing },
-        // With a silent node, `majority suffices` applies.
+        // With a silent node, `waits_for_all_nodes` applies.
         Settings {
             nodes: 3,
             roles: vec![holder(0)],

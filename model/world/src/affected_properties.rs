@@ -7,6 +7,7 @@
 //! [rivals](crate::rivals), so their properties are left out.
 
 use leasehold_protocol::{Command, Commands, NodeSet};
+use strum::VariantArray;
 
 use crate::effects::{Effects, Violations};
 use crate::properties::Property;
@@ -19,7 +20,7 @@ use crate::time::WorldTime;
 pub struct PropertySet(u64);
 
 impl PropertySet {
-    pub const ALL: PropertySet = PropertySet(u64::MAX >> (64 - Property::ALL.len()));
+    pub const ALL: PropertySet = PropertySet(u64::MAX >> (64 - Property::VARIANTS.len()));
 
     /// The properties of the [calm phase](crate::calm), which only the simulator has. It tests them after every
     /// step of that phase, so the tables below leave them out.
@@ -42,7 +43,7 @@ impl PropertySet {
 
     /// The properties that are meaningful in `scope`.
     pub fn of_scope(scope: &Scope) -> PropertySet {
-        Property::ALL.into_iter().filter(|property| property.applies(scope)).collect()
+        Property::VARIANTS.iter().copied().filter(|property| property.applies(scope)).collect()
     }
 
     /// The set with these [`bits`](Self::bits).
@@ -103,7 +104,7 @@ impl Iterator for PropertySet {
 
     #[inline]
     fn next(&mut self) -> Option<Property> {
-        let property = Property::ALL.get(self.0.trailing_zeros() as usize).copied()?;
+        let property = Property::VARIANTS.get(self.0.trailing_zeros() as usize).copied()?;
         self.0 &= self.0 - 1;
         Some(property)
     }

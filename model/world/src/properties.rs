@@ -3,14 +3,15 @@
 //! The checker tests them in every state, the simulator after every step, and the tests in every
 //! trace.
 
-use leasehold_failures::is_same_name;
+use leasehold_failures::{former, is_same_name};
 use leasehold_protocol::{Command, Drift, Extend, LossCause, NodeSet};
+use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 use crate::affected_properties::{Affected, ClientSet};
 use crate::calm::Waiter;
 use crate::client::Client;
 use crate::effects::Violation;
-use crate::enum_table;
 use crate::leasehold_client::LeaseholdClient;
 use crate::lifecycle::{Lifecycle, OnFailure, WorkEnds};
 use crate::message::{Link, Value};
@@ -20,290 +21,284 @@ use crate::task_client::TaskClient;
 use crate::time::WorldTime;
 use crate::world::World;
 
-/// What tables and messages say about a property.
-struct Texts {
-    /// Another name that is accepted as input, and never printed.
-    alias: &'static str,
-    verdict: &'static str,
-    situation: &'static str,
-}
-
-enum_table! {
-    /// A property that must hold in every state.
-    Property, texts: Texts;
-
+/// A property that must hold in every state.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, VariantArray,
+)]
+#[serde(into = "&str", try_from = "String")]
+pub enum Property {
     /// At most one client believes that it holds the lock. Assumes that nodes do not lose data, and
     /// that clocks are within the drift allowance.
-    WindowExclusion "window exclusion", Texts {
-        alias: "two holders",
-        verdict: "two clients believe at the same time that they hold the lock",
-        situation: "a lock is held while a node stores another value",
-    };
+    WindowExclusion,
     /// While a client believes that it holds the lock, a quorum of nodes stores its value. Same
     /// assumptions.
-    ValidityBacked "validity is backed", Texts {
-        alias: "held without quorum",
-        verdict: "a client believes that it holds a lock that no quorum stores",
-        situation: "a held lock is stored by exactly a majority",
-    };
+    ValidityBacked,
     /// If a client believes in one lease at two moments, no other client believed in between. Same
     /// assumptions.
-    Continuity "continuity", Texts {
-        alias: "holder in between",
-        verdict: "another client held the lock in the middle of a lease",
-        situation: "a lease ends during a renewal",
-    };
+    Continuity,
     /// No renewal is sent after the stop. Assumes nothing.
-    NoRenewalAfterStop "no renewal after stop", Texts {
-        alias: "renewal after stop",
-        verdict: "a renewal was sent after the stop",
-        situation: "a lease is stopped during a renewal",
-    };
+    NoRenewalAfterStop,
     /// No renewal runs at a node after the release of the lease. Assumes the transport `fifo` with
     /// `CLIENT KILL`, which no server refuses, or `pooled` with a release that waits for pending commands.
-    OrderAtNode "order at the node", Texts {
-        alias: "extend after release",
-        verdict: "a renewal ran at a node after the release",
-        situation: "a release has run while an extend is in transit",
-    };
+    OrderAtNode,
     /// No result of a renewal is reported to the user after the stop. Assumes nothing.
-    NothingReportedAfter "nothing reported after", Texts {
-        alias: "report after stop",
-        verdict: "the result of a renewal was reported after the stop",
-        situation: "the reply to a renewal is in transit after the stop",
-    };
+    NothingReportedAfter,
     /// After the release of a lease has run at a node, no late `SET` stores its value there again.
     /// Such a key is an **orphan**. Same assumptions as [`OrderAtNode`](Self::OrderAtNode).
-    NoOrphan "no orphan", Texts {
-        alias: "orphan",
-        verdict: "a late SET stored the value again after its release",
-        situation: "a release has run while a SET is in transit",
-    };
+    NoOrphan,
     /// The same for a late renewal, whose key is a **zombie**.
-    NoZombie "no zombie", Texts {
-        alias: "zombie",
-        verdict: "a late renewal created the key again after its release",
-        situation: "an extend is in transit to a node without the key",
-    };
+    NoZombie,
     /// The value of a lease is stored nowhere when it is over and every release was acknowledged.
-    NoLeftover "no leftover", Texts {
-        alias: "leftover key",
-        verdict: "every release was acknowledged, but a node stores the value",
-        situation: "every release of a lease is acknowledged",
-    };
+    NoLeftover,
     /// No node stores a value for longer than the TTL, on its own clock, after the last `SET` or
     /// extend. Assumes nothing.
-    Residue "residue", Texts {
-        alias: "residue",
-        verdict: "a node keeps a value for longer than the TTL",
-        situation: "a lease that is over is still stored",
-    };
+    Residue,
     /// A release or renewal never changes a key that holds another value. Assumes nothing.
-    OwnKeysOnly "own keys only", Texts {
-        alias: "own keys only",
-        verdict: "a release or renewal changed the key of another lease",
-        situation: "a command is in transit to another lease's key",
-    };
+    OwnKeysOnly,
     /// The lock is reported as taken only if a node has replied that it stores another value.
     /// Assumes nothing.
-    TrueCause "true cause", Texts {
-        alias: "false \"taken\"",
-        verdict: "\"lock already taken\" was reported, but nobody had taken it",
-        situation: "a renewal is undecided, and a key is missing",
-    };
+    TrueCause,
     /// "lock already taken" is never caused by the client's own release, as in go-redsync #158.
     /// Assumes nothing.
-    NoStrayMessage "no stray message", Texts {
-        alias: "\"taken\" by own release",
-        verdict: "\"lock already taken\" came from the client's own release (go-redsync #158)",
-        situation: "a release has run, and a renewal is not yet answered",
-    };
+    NoStrayMessage,
     /// The deadline of a held lease is not after `valid_until`, and the loss is the first event
     /// after it. Assumes that the process is scheduled.
-    LossTold "loss is told in time", Texts {
-        alias: "loss is told in time",
-        verdict: "the lease was over, but something else was reported first",
-        situation: "a lease is lost before its user stops it",
-    };
+    LossTold,
     /// A release ends within its time limit, on the client's clock and without pauses. Assumes
     /// nothing.
-    BoundedRelease "bounded release", Texts {
-        alias: "bounded release",
-        verdict: "a release took longer than its time limit",
-        situation: "a release takes time",
-    };
+    BoundedRelease,
     /// After all faults have ended, a single client acquires the lock within one TTL, counted from
     /// the last command of abandoned leases, and one retry. Assumes that all messages are
     /// delivered.
-    BoundedAcquire "bounded acquire", Texts {
-        alias: "bounded acquire",
-        verdict: "a single client waited longer than an abandoned lease can last",
-        situation: "a single client waits for an abandoned lease to expire",
-    };
+    BoundedAcquire,
     /// When a lease is over, a release is in transit to every node that may store its value, unless
     /// there is no connection, the last one was refused or, in a pool, an earlier command is pending.
     /// Assumes nothing.
-    ReleasesSent "owed releases are sent", Texts {
-        alias: "release not sent",
-        verdict: "a node may store the value of a lease that is over, but no release is sent to it",
-        situation: "a lease is over, and a node with a connection may store it",
-    };
+    ReleasesSent,
     /// While a lease is held and no renewal is in progress, the next one is due before the lease
     /// ends, also after a failed one. Assumes nothing.
-    RenewalsRetried "failed renewals are retried", Texts {
-        alias: "renewal not retried",
-        verdict: "a renewal failed, and the lease will end without another",
-        situation: "a lease is held after a renewal has timed out",
-    };
+    RenewalsRetried,
     /// A release is reported as complete only at nodes that neither store the value nor will, and as
     /// incomplete only after its time limit. Assumes nothing.
-    TrueReports "reports are true", Texts {
-        alias: "false report",
-        verdict: "a release was reported that was not complete",
-        situation: "a release times out before every node has acknowledged it",
-    };
+    TrueReports,
     /// No message was dropped because the model was too small.
-    RoomForMessages "room for messages", Texts {
-        alias: "room for messages",
-        verdict: "a message was dropped: the model is too small for the scope",
-        situation: "",
-    };
+    RoomForMessages,
     /// A stop never waits for a renewer that waits for the stop. Assumes nothing.
-    StopEnds "stop ends", Texts {
-        alias: "deadlock",
-        verdict: "the stop never ends: it waits for the renewer, which waits for the stop",
-        situation: "a stop waits for the renewer",
-    };
+    StopEnds,
     /// A stop waits for a renewal only if that has a time limit. Assumes nothing.
-    BoundedStop "bounded stop", Texts {
-        alias: "bounded stop",
-        verdict: "the stop waits without a time limit for a renewal that a node does not answer",
-        situation: "a stop waits for a renewal",
-    };
+    BoundedStop,
     /// A custom lifecycle does not let its renewer create the key again after the release. If the
     /// library had given up on that renewal, the key is a [zombie](Self::NoZombie) instead.
-    NoRevival "no revival", Texts {
-        alias: "revival",
-        verdict: "the renewer was still running after the release, and took the lock again",
-        situation: "",
-    };
+    NoRevival,
     /// Every call of the library's state machine keeps the contract that the proof assumes.
-    Contract "contract", Texts {
-        alias: "contract",
-        verdict: "the state machine broke a clause of its contract, so the proof does not cover it",
-        situation: "",
-    };
+    Contract,
     /// While a client believes, it has a [claim](crate::rivals) on a majority of the nodes. Same
     /// assumptions as [`WindowExclusion`](Self::WindowExclusion).
-    Claimed "validity is claimed", Texts {
-        alias: "validity is claimed",
-        verdict: "a client believes in a lease while a majority of the nodes is open to others",
-        situation: "a held lock has just enough claims, also on a node that lost its key if one can",
-    };
+    Claimed,
     /// No command creates a key at a node that is [closed](crate::rivals) after its restart. Assumes a
     /// restart guard.
-    ClosedStaysEmpty "closed nodes stay empty", Texts {
-        alias: "closed nodes stay empty",
-        verdict: "a key was created at a restarted node while a lease that it forgot could be valid",
-        situation: "a client that can still send a SET is connected to a closed node",
-    };
+    ClosedStaysEmpty,
     /// After a hand-over, no command of the giver creates or deletes a key. Assumes that a command runs
     /// at most once.
-    QuietHandOver "quiet hand-over", Texts {
-        alias: "quiet hand-over",
-        verdict: "a SET or release ran after its lease was handed over",
-        situation: "a hand-over waits for a command",
-    };
+    QuietHandOver,
     /// At most one lease acquires the lock with a ticket. Assumes that no failover undoes an exchange.
-    AdoptedOnce "adopted once", Texts {
-        alias: "adopted twice",
-        verdict: "two leases acquired the lock with the same ticket",
-        situation: "a ticket is adopted",
-    };
+    AdoptedOnce,
     /// A ticket is adopted only if nobody has acquired the lock since the hand-over. Same assumptions as
     /// [`WindowExclusion`](Self::WindowExclusion).
-    Succession "succession", Texts {
-        alias: "holder before the adopter",
-        verdict: "another client held the lock between the giver and the adopter",
-        situation: "an exchange is in transit to a node that no longer stores the ticket",
-    };
+    Succession,
     /// No client works after its lease has ended while another one has the lock. Assumes that the work
     /// ends at expiry.
-    WorkExclusion "work exclusion", Texts {
-        alias: "two workers",
-        verdict: "a client works on after its lease has ended, while another one has the lock",
-        situation: "",
-    };
+    WorkExclusion,
     /// A lease is not over when it is reported as acquired. Assumes nothing.
-    TimelyGrant "timely grant", Texts {
-        alias: "late grant",
-        verdict: "the lock was reported as acquired after its lease had ended",
-        situation: "",
-    };
+    TimelyGrant,
     /// A call ends when every node has answered. Assumes nothing.
-    CallsEnd "calls end", Texts {
-        alias: "tied vote",
-        verdict: "a call never ends: half of the nodes have agreed, and half have not",
-        situation: "",
-    };
+    CallsEnd,
     /// No lock is renewed whose caller has abandoned the acquisition. Assumes nothing.
-    NoAbandonedRenewer "no abandoned renewer", Texts {
-        alias: "no abandoned renewer",
-        verdict: "a lock is renewed although its caller never got it",
-        situation: "",
-    };
+    NoAbandonedRenewer,
     /// In the [calm phase](crate::calm), every renewer ends after its stop.
-    RenewerEnds "renewer ends", Texts {
-        alias: "renewer ends",
-        verdict: "a renewer still runs long after its stop",
-        situation: "",
-    };
+    RenewerEnds,
     /// In the calm phase, a waiting client gets the lock if all nodes answer.
-    Recovery "recovery", Texts {
-        alias: "recovery",
-        verdict: "all faults and all work have ended, but the lock stays blocked",
-        situation: "a client asks for the lock after all faults have ended",
-    };
+    Recovery,
     /// A lock that recovers does so within one TTL.
-    TimelyRecovery "timely recovery", Texts {
-        alias: "timely recovery",
-        verdict: "the lock was blocked for more than a TTL after all faults and all work had ended",
-        situation: "",
-    };
+    TimelyRecovery,
     /// In the calm phase, a client gets a free lock and renews it in time, although a minority is silent.
-    MajoritySuffices "majority suffices", Texts {
-        alias: "majority suffices",
-        verdict: "a silent minority of the nodes kept a client from getting or keeping a free lock",
-        situation: "a client asks for a free lock while a minority is silent",
-    };
+    MajoritySuffices,
+}
+
+impl From<Property> for &str {
+    fn from(property: Property) -> Self {
+        property.name()
+    }
+}
+
+impl TryFrom<String> for Property {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Self, String> {
+        former::FAILURES.variant(&name)
+    }
 }
 
 impl Property {
-    /// The property with this name or alias, or else the first whose violation is the failure with this
-    /// identifier. Case, spaces and punctuation do not matter.
+    /// Its name in output, options and files, which is that of its [failure](Self::failure).
+    pub fn name(self) -> &'static str {
+        // These two share their failure with an earlier property, from which a trace must tell them apart.
+        if self == Property::NoRevival {
+            "no_revival"
+        } else if self == Property::RenewerEnds {
+            "renewer_ends"
+        } else {
+            self.failure().id()
+        }
+    }
+
+    /// The first of [all properties with this name](Self::all_named).
     pub fn named(name: &str) -> Option<Property> {
         Property::all_named(name).next()
     }
 
-    /// All such properties. Only an identifier can stand for several.
+    /// The properties that have this name, or whose violation can be the failure with this identifier. Case, spaces
+    /// and punctuation do not matter.
     pub fn all_named(name: &str) -> impl Iterator<Item = Property> {
-        Property::ALL.into_iter().filter(move |property| {
+        Property::VARIANTS.iter().copied().filter(move |property| {
             let ids = property.failures().iter().map(|failure| failure.id());
-            let mut names = ids.chain([property.name(), property.texts().alias]);
-            names.any(|known| is_same_name(known, name))
+            ids.chain([property.name()]).any(|known| is_same_name(known, name))
         })
+    }
+
+    /// The property with this name in a stored file, which may be a former one.
+    pub fn stored_as(name: &str) -> Option<Property> {
+        former::FAILURES.find(name, Property::named)
     }
 
     /// What a violation means in the model, for JSON and the tables of our own scopes. Users read the
     /// sentence of the [`failure`](Self::failure).
     pub fn verdict(self) -> &'static str {
-        self.texts().verdict
+        match self {
+            Property::WindowExclusion => {
+                "two clients believe at the same time that they hold the lock"
+            }
+            Property::ValidityBacked => {
+                "a client believes that it holds a lock that no quorum stores"
+            }
+            Property::Continuity => "another client held the lock in the middle of a lease",
+            Property::NoRenewalAfterStop => "a renewal was sent after the stop",
+            Property::OrderAtNode => "a renewal ran at a node after the release",
+            Property::NothingReportedAfter => "the result of a renewal was reported after the stop",
+            Property::NoOrphan => "a late SET stored the value again after its release",
+            Property::NoZombie => "a late renewal created the key again after its release",
+            Property::NoLeftover => "every release was acknowledged, but a node stores the value",
+            Property::Residue => "a node keeps a value for longer than the TTL",
+            Property::OwnKeysOnly => "a release or renewal changed the key of another lease",
+            Property::TrueCause => "\"lock already taken\" was reported, but nobody had taken it",
+            Property::NoStrayMessage => {
+                "\"lock already taken\" came from the client's own release (go-redsync #158)"
+            }
+            Property::LossTold => "the lease was over, but something else was reported first",
+            Property::BoundedRelease => "a release took longer than its time limit",
+            Property::BoundedAcquire => {
+                "a single client waited longer than an abandoned lease can last"
+            }
+            Property::ReleasesSent => {
+                "a node may store the value of a lease that is over, but no release is sent to it"
+            }
+            Property::RenewalsRetried => "a renewal failed, and the lease will end without another",
+            Property::TrueReports => "a release was reported that was not complete",
+            Property::RoomForMessages => {
+                "a message was dropped: the model is too small for the scope"
+            }
+            Property::StopEnds => {
+                "the stop never ends: it waits for the renewer, which waits for the stop"
+            }
+            Property::BoundedStop => {
+                "the stop waits without a time limit for a renewal that a node does not answer"
+            }
+            Property::NoRevival => {
+                "the renewer was still running after the release, and took the lock again"
+            }
+            Property::Contract => {
+                "the state machine broke a clause of its contract, so the proof does not cover it"
+            }
+            Property::Claimed => {
+                "a client believes in a lease while a majority of the nodes is open to others"
+            }
+            Property::ClosedStaysEmpty => {
+                "a key was created at a restarted node while a lease that it forgot could be valid"
+            }
+            Property::QuietHandOver => "a SET or release ran after its lease was handed over",
+            Property::AdoptedOnce => "two leases acquired the lock with the same ticket",
+            Property::Succession => {
+                "another client held the lock between the giver and the adopter"
+            }
+            Property::WorkExclusion => {
+                "a client works on after its lease has ended, while another one has the lock"
+            }
+            Property::TimelyGrant => "the lock was reported as acquired after its lease had ended",
+            Property::CallsEnd => {
+                "a call never ends: half of the nodes have agreed, and half have not"
+            }
+            Property::NoAbandonedRenewer => "a lock is renewed although its caller never got it",
+            Property::RenewerEnds => "a renewer still runs long after its stop",
+            Property::Recovery => "all faults and all work have ended, but the lock stays blocked",
+            Property::TimelyRecovery => {
+                "the lock was blocked for more than a TTL after all faults and all work had ended"
+            }
+            Property::MajoritySuffices => {
+                "a silent minority of the nodes kept a client from getting or keeping a free lock"
+            }
+        }
     }
 
     /// The situation in which the property could be violated. If a search never reaches it, the
     /// property holds trivially. Some properties need none.
     pub fn situation(self) -> Option<&'static str> {
-        Some(self.texts().situation).filter(|text| !text.is_empty())
+        Some(match self {
+            Property::WindowExclusion => "a lock is held while a node stores another value",
+            Property::ValidityBacked => "a held lock is stored by exactly a majority",
+            Property::Continuity => "a lease ends during a renewal",
+            Property::NoRenewalAfterStop => "a lease is stopped during a renewal",
+            Property::OrderAtNode => "a release has run while an extend is in transit",
+            Property::NothingReportedAfter => "the reply to a renewal is in transit after the stop",
+            Property::NoOrphan => "a release has run while a SET is in transit",
+            Property::NoZombie => "an extend is in transit to a node without the key",
+            Property::NoLeftover => "every release of a lease is acknowledged",
+            Property::Residue => "a lease that is over is still stored",
+            Property::OwnKeysOnly => "a command is in transit to another lease's key",
+            Property::TrueCause => "a renewal is undecided, and a key is missing",
+            Property::NoStrayMessage => "a release has run, and a renewal is not yet answered",
+            Property::LossTold => "a lease is lost before its user stops it",
+            Property::BoundedRelease => "a release takes time",
+            Property::BoundedAcquire => "a single client waits for an abandoned lease to expire",
+            Property::ReleasesSent => "a lease is over, and a node with a connection may store it",
+            Property::RenewalsRetried => "a lease is held after a renewal has timed out",
+            Property::TrueReports => "a release times out before every node has acknowledged it",
+            Property::StopEnds => "a stop waits for the renewer",
+            Property::BoundedStop => "a stop waits for a renewal",
+            Property::Claimed => {
+                "a held lock has just enough claims, also on a node that lost its key if one can"
+            }
+            Property::ClosedStaysEmpty => {
+                "a client that can still send a SET is connected to a closed node"
+            }
+            Property::QuietHandOver => "a hand-over waits for a command",
+            Property::AdoptedOnce => "a ticket is adopted",
+            Property::Succession => {
+                "an exchange is in transit to a node that no longer stores the ticket"
+            }
+            Property::Recovery => "a client asks for the lock after all faults have ended",
+            Property::MajoritySuffices => {
+                "a client asks for a free lock while a minority is silent"
+            }
+            Property::RoomForMessages
+            | Property::NoRevival
+            | Property::Contract
+            | Property::WorkExclusion
+            | Property::TimelyGrant
+            | Property::CallsEnd
+            | Property::NoAbandonedRenewer
+            | Property::RenewerEnds
+            | Property::TimelyRecovery => return None,
+        })
     }
 
     /// Whether a violation harms users. The others show how these come about.

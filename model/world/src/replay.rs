@@ -2,6 +2,7 @@
 
 use leasehold_failures::counted;
 use leasehold_protocol::{Micros, Ticks};
+use strum::VariantArray;
 
 use crate::effects::Effects;
 use crate::narrate::narrate;
@@ -190,7 +191,7 @@ impl<I: WorldTime, const N: usize, const C: usize> Transitions<'_, I, N, C> {
                 && property.applies(self.scope)
                 && !property.holds(&self.world, self.scope)
         };
-        let broken: Vec<Property> = Property::ALL.into_iter().filter(is_new).collect();
+        let broken: Vec<Property> = Property::VARIANTS.iter().copied().filter(is_new).collect();
         self.broken.extend(&broken);
         Ok(Transition { number, step, effects, before, after: self.world, broken })
     }

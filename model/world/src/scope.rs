@@ -1,15 +1,18 @@
 //! The constants of a search or a run: what each client does, how long things take, and how often
 //! each fault can occur. They are printed with every verdict and stored in every trace file.
 
+use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
+use leasehold_failures::former;
 use leasehold_proof::contract::{Call, Clause};
 use leasehold_protocol::config::UnknownName;
 use leasehold_protocol::{
     self, Command, Config, ConfigError, Drift, Extend, Input, Instant, Lease, Moment, Mutant,
     Output, Span, UnknownMutant,
 };
-use serde::{Deserialize, Serialize};
+use serde::de::value::MapDeserializer;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::calm::Calm;
 use crate::lifecycle::{Lifecycle, Operation, Tasks, TasksError, UnknownLifecycle, WorkEnds};
@@ -37,53 +40,59 @@ pub struct Role {
 
 /// How often each fault can occur; 255 for no limit. Delayed and lost messages are always possible
 /// and have no budget.
-///
-/// The aliases are the words of descriptions. Files are written with the names of the fields, which
-/// every release reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Faults {
     /// Failed connections (`fifo` or `custom` only). Their commands become strays, which may still run.
-    #[serde(alias = "reset")]
+    #[serde(rename = "reset")]
     pub resets: u8,
     /// Crashes of servers that keep their data.
-    #[serde(alias = "crash")]
+    #[serde(rename = "crash")]
     pub crashes_keeping: u8,
     /// Crashes of servers that lose their data.
-    #[serde(alias = "amnesia")]
+    #[serde(rename = "amnesia")]
     pub crashes_losing: u8,
     /// Failovers to a replica.
-    #[serde(alias = "failover", skip_serializing_if = "is_zero")]
+    #[serde(rename = "failover", skip_serializing_if = "is_zero")]
     pub failovers: u8,
     /// Ticks that a node's clock skips or adds.
     pub node_slips: u8,
     /// Ticks that a client's clock skips or adds.
     pub client_slips: u8,
     /// Pauses of client processes. Their clocks keep running.
-    #[serde(alias = "pause")]
+    #[serde(rename = "pause")]
     pub pauses: u8,
     /// Whether all faults can end. From then on, messages are delivered, nothing fails, and only
     /// one client keeps running. At most 1.
     pub heals: u8,
     /// Pauses of a renewer task between waking up and sending.
-    #[serde(alias = "stall")]
+    #[serde(rename = "stall")]
     pub stalls: u8,
     /// Commands that a client library sends again while the first one may still run.
-    #[serde(alias = "resend", skip_serializing_if = "is_zero")]
+    #[serde(rename = "resend", skip_serializing_if = "is_zero")]
     pub resends: u8,
     /// Servers that lose their script cache, so that the next extend there fails.
-    #[serde(alias = "scripts", skip_serializing_if = "is_zero")]
+    #[serde(rename = "scripts", skip_serializing_if = "is_zero")]
     pub script_losses: u8,
     /// Commands that a server refuses with an error.
-    #[serde(alias = "refusal", skip_serializing_if = "is_zero")]
+    #[serde(rename = "refusal", skip_serializing_if = "is_zero")]
     pub refusals: u8,
     /// Acquisitions and hand-overs that the user cancels.
-    #[serde(alias = "cancel", alias = "cancelled_acquisition", skip_serializing_if = "is_zero")]
+    #[serde(rename = "cancelled_acquisition", skip_serializing_if = "is_zero")]
     pub cancels: u8,
     /// Leases that start while the renewer of the previous lease is still running. Both use the
     /// same lock object, so the renewer continues with the new lease.
-    #[serde(alias = "overlap", skip_serializing_if = "is_zero")]
+    #[serde(rename = "overlap", skip_serializing_if = "is_zero")]
     pub overlaps: u8,
+}
+
+/// Reads the budgets of faults, which may have their former names.
+fn stored_faults<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Faults, D::Error> {
+    let budgets = BTreeMap::<String, u8>::deserialize(deserializer)?;
+    let renamed = budgets
+        .iter()
+        .map(|(name, &budget)| (former::FAULTS.present(name).next().unwrap_or(name), budget));
+    Faults::deserialize(MapDeserializer::new(renamed))
 }
 
 /// Packs all budgets into two words.
@@ -204,6 +213,7 @@ pub struct Settings {
     /// What each client may do.
     pub roles: Vec<Role>,
     /// How often each fault can occur.
+    #[serde(deserialize_with = "stored_faults")]
     pub faults: Faults,
     /// The shortest time that a crashed server stays down.
     #[serde(skip_serializing_if = "is_zero")]

@@ -13,12 +13,13 @@
 //! handover c0       c0 hands its lease over          adopt c1         c1 starts with the ticket
 //! run c0 n1 #0      n1 runs message 0 from c0        reply c0 n1 #0   c0 receives its reply
 //! reset c0 n1       the connection fails             connect c0 n1    c0 reconnects to n1
-//! crash n1 keep     n1 crashes (keep or lose data)   restart n1       n1 restarts
+//! crash n1          n1 crashes, and keeps its data   restart n1       n1 restarts
+//! amnesia n1        n1 crashes, and loses its data
 //! replicate n1      n1's replicas get its data       failover n1      one of them takes over
 //! promote n1        one becomes a second primary     follow c0 n1     c0 leaves the old primary
-//! refuse c0 n1 #0   n1 replies to it with an error
+//! refusal c0 n1 #0  n1 replies to it with an error
 //! pause c0          c0's process is paused           resume c0        c0's process resumes
-//! resend c0 n1 #0   c0's library sends it again      forget n1        n1 loses its scripts
+//! resend c0 n1 #0   c0's library sends it again      scripts n1       n1 loses its scripts
 //! rival c0 n1 #0    n1 runs it on a rival's key      load n1          a rival loads them
 //! heal c1           all faults end, and only c1 keeps running
 //! advance n 1 1 1 c 1 1                              each clock moves by its own amount

@@ -4,7 +4,7 @@
 //! leasehold trace 1
 //! unit ticks
 //! scope {"lifecycle":"detached", ...}
-//! breaks true cause
+//! breaks false_lock_taken
 //!    1  start c0          | c0 tries to acquire the lock; sends SET to n0 n1 n2
 //!    2  run c0 n0 #0      | n0 runs SET of c0/1: key set
 //! end 2
@@ -17,6 +17,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use leasehold_failures::counted;
+use leasehold_failures::former;
 use leasehold_protocol::{Micros, Ticks};
 use leasehold_record::is_blank_or_comment;
 
@@ -216,7 +217,8 @@ fn read_body(lines: &mut Lines<'_>, trace: &mut Trace) -> Result<(), TraceError>
         let (line, text) = lines.expect()?;
         let header = |wanted| TraceError::Header { line, text: shortened(text), wanted };
         if let Some(name) = text.strip_prefix("breaks ") {
-            let property = Property::named(name.trim()).ok_or(header("the name of a property"))?;
+            let property =
+                Property::stored_as(name.trim()).ok_or(header("the name of a property"))?;
             trace.breaks = Some(property);
         } else if let Some(seed) = text.strip_prefix("seed ") {
             trace.seed = Some(seed.trim().parse().map_err(|_| header("a seed"))?);
@@ -235,7 +237,7 @@ fn read_body(lines: &mut Lines<'_>, trace: &mut Trace) -> Result<(), TraceError>
             if number != wanted.to_string() {
                 return Err(TraceError::Numbering { line, text: shortened(text), wanted });
             }
-            let (step, note) = (step.trim().to_owned(), note.trim().to_owned());
+            let (step, note) = (former::present_step(step.trim()), note.trim().to_owned());
             trace.steps.push(Line { number: line, step, note });
         }
     }

@@ -152,13 +152,13 @@ impl Faults {
         let rules: &[&str] = match self {
             Faults::Delays | Faults::Restarts => &[],
             Faults::Mixed => &[
-                "drop 100ms SET,EVALSHA,EVAL 1%",
-                "drop-reply 100ms SET,EVALSHA,EVAL 1%",
+                "loss 100ms SET,EVALSHA,EVAL 1%",
+                "reply_loss 100ms SET,EVALSHA,EVAL 1%",
                 "reset SET,EVALSHA,EVAL 1%",
-                "half-open 150ms SET,EVALSHA,EVAL 1%",
+                "late_execution 150ms SET,EVALSHA,EVAL 1%",
             ],
             Faults::SilentConnections => {
-                &["drop SET,EVALSHA,EVAL 0.3%", "drop-reply SET,EVALSHA,EVAL 0.3%"]
+                &["loss SET,EVALSHA,EVAL 0.3%", "reply_loss SET,EVALSHA,EVAL 0.3%"]
             }
         };
         let rules = ["delay 1ms..5ms"].iter().chain(rules);

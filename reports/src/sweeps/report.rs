@@ -134,7 +134,7 @@ impl Swept {
             let _ = match cell.expected {
                 Expected::Holds | Expected::Exclusion(true) => write!(text, "; expected none"),
                 Expected::Breaks | Expected::Exclusion(false) => {
-                    write!(text, "; expected window exclusion")
+                    write!(text, "; expected no two_holders")
                 }
                 Expected::HoldsFor(ticks) => {
                     let longest = counted(found.longest_release.unwrap_or(0), "tick");
@@ -245,7 +245,7 @@ fn shows_states(cell: &SweepCell) -> bool {
     matches!(cell.expected, Expected::HoldsFor(_))
 }
 
-/// Whether the table is about window exclusion only.
+/// Whether the table is about `two_holders` only.
 fn is_about_exclusion(cell: &SweepCell) -> bool {
     matches!(cell.expected, Expected::Exclusion(_))
 }

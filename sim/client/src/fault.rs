@@ -8,8 +8,9 @@ use leasehold::testing::injector::{Injector, NodeFault, tolerated_drift_ppm};
 use leasehold::testing::rng::Rng;
 use leasehold::testing::server::{Options, ServerClock, State, User, Version};
 use leasehold::testing::{Direction, Nodes};
-use leasehold_world::enum_table;
+use leasehold_failures::former;
 use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantArray};
 use tokio::time::{sleep, sleep_until};
 
 use crate::deployment::operator::{self, Operator};
@@ -33,65 +34,93 @@ pub struct Fault {
     pub lasts_ms: u64,
 }
 
-enum_table! {
-    /// What can happen to a node.
-    FaultKind;
-
+/// What can happen to a node.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    Hash,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    IntoStaticStr,
+    VariantArray,
+)]
+#[serde(into = "&str", try_from = "String")]
+#[strum(serialize_all = "snake_case")]
+pub enum FaultKind {
     /// Messages are slow: they take up to as long as the fault lasts.
-    Delay         "delay";
+    Delay,
     /// Requests on the present connections never arrive.
-    RequestLoss   "request loss" or "loss";
+    #[strum(serialize = "loss")]
+    RequestLoss,
     /// Replies on the present connections never arrive.
-    ReplyLoss     "reply loss";
+    ReplyLoss,
     /// Connections go silent in both directions without being closed.
-    HalfOpen      "half-open connection";
+    HalfOpen,
     /// Connections fail, and commands that were already sent may still run.
-    Reset         "reset";
+    Reset,
     /// Requests are slow. Then their connections fail, but the requests still run.
-    LateExecution "late execution";
+    LateExecution,
     /// Nothing arrives at the node or comes back until the fault is over.
-    Partition     "partition";
+    Partition,
     /// The server process is stopped, and runs everything afterwards that has arrived.
-    Freeze        "freeze";
+    Freeze,
     /// The server process dies and restarts with its data.
-    Crash         "crash";
+    Crash,
     /// The server process dies and restarts without its data.
-    Amnesia       "amnesia";
+    Amnesia,
     /// The clock of the server runs as fast as the drift allowance covers.
-    FastClock     "fast clock";
+    FastClock,
     /// The clock of the server runs as slow as the drift allowance covers.
-    SlowClock     "slow clock";
+    SlowClock,
     /// The server loses its script cache.
-    Scripts       "scripts";
+    Scripts,
     /// A replica with the same data takes over. Connections stay with the old primary.
-    Failover      "failover";
+    Failover,
     /// In the whole run, clients may not run the commands that Redis calls dangerous.
-    Restricted    "restricted user";
+    Restricted,
     /// The server has no memory for new keys.
-    OutOfMemory   "out of memory";
+    OutOfMemory,
     /// The server loads its data and refuses commands.
-    Loading       "loading";
+    Loading,
     /// A slow script keeps the server from running other commands.
-    Busy          "busy";
+    Busy,
     /// The wall clock of the server jumps forward, and back at the end.
-    Jump          "jump";
+    Jump,
     /// This replica is promoted, or another if it is the primary. With Sentinels, the old primary accepts
     /// writes while the fault lasts, at least for 3 s. In a cluster it hands over at once, without a loss.
-    PlannedFailover "planned failover";
+    PlannedFailover,
     /// The primary crashes, and this replica is promoted, or another if it is the primary. From then on,
     /// the old one is down while the fault lasts.
-    UnplannedFailover "unplanned failover";
+    UnplannedFailover,
     /// Writes take as long to reach this replica as the fault lasts.
-    ReplicaLag    "replica lag";
+    ReplicaLag,
     /// Nothing that this Sentinel publishes arrives.
-    LostNotifications "lost notifications";
+    LostNotifications,
     /// A hash slot moves key by key to the shard of this server, or to the next if it is there.
-    SlotMove      "slot move";
+    SlotMove,
     /// Like a slot move, but in the end the keys return and the owner keeps the slot.
-    CancelledSlotMove "cancelled slot move";
+    CancelledSlotMove,
+}
+
+impl TryFrom<String> for FaultKind {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Self, String> {
+        former::FAULTS.variant(&name)
+    }
 }
 
 impl FaultKind {
+    /// Its name in output, options and files.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
     /// Whether the library must tolerate the fault. The plans of seeds contain no others.
     pub fn is_assumed(self) -> bool {
         self != FaultKind::Jump
@@ -99,7 +128,7 @@ impl FaultKind {
 
     /// The kinds that need no [`Deployment`](crate::Deployment).
     pub(crate) fn of_independent_nodes() -> &'static [FaultKind] {
-        &FaultKind::ALL[..FaultKind::PlannedFailover as usize]
+        &FaultKind::VARIANTS[..FaultKind::PlannedFailover as usize]
     }
 
     pub(crate) fn promotes(self) -> bool {

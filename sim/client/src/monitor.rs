@@ -5,9 +5,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use leasehold::testing::{Host, Nodes};
+use leasehold_failures::former;
 use leasehold_record::Recorder;
 use leasehold_world::{LockFailure, enum_table, judge_recording};
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 use tokio::time::Instant;
 
 use crate::deployment::history::{Cause, History};
@@ -37,52 +39,68 @@ pub struct Predicted {
     pub violation: Violation,
 }
 
-enum_table! {
-    /// What must never happen.
-    ViolationKind;
-
+/// What must never happen.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, VariantArray,
+)]
+#[serde(into = "&str", try_from = "String")]
+pub enum ViolationKind {
     /// Two clients held a lock at the same time.
-    Overlap  "two holders";
+    Overlap,
     /// A client believed in a lock for longer than a majority of the nodes stored it.
-    Validity "validity too long";
+    Validity,
     /// A fencing token was not greater than all that were used before.
-    Token    "fencing token too small";
+    Token,
     /// A lock was lost although most nodes worked.
-    Lost     "needless loss";
+    Lost,
     /// Without faults, a lock could not be acquired, renewed or released in time.
-    Stuck    "stuck";
+    Stuck,
     /// Several clients tried to get a free lock, and none got it.
-    NoWinner "no winner";
+    NoWinner,
     /// A client did not get a lock that another one released again and again.
-    Starved  "starved";
+    Starved,
     /// A release took long although most nodes worked.
-    Slow     "slow release";
+    Slow,
     /// A key was left on a node after its release.
-    KeyLeft  "key left";
+    KeyLeft,
     /// A client that had finished everything still had requests, connections or unread replies.
-    Leak     "leak";
+    Leak,
     /// A client retried more often than its settings permit.
-    Retries  "too many attempts";
+    Retries,
     /// A client stopped working.
-    Broken   "client broken";
+    Broken,
     /// An error, an event or a status is untrue, as when it blames a node that had no time to answer.
-    Blame    "wrong error";
+    Blame,
     /// A client did something that is impossible in the model of the model checker.
-    Model    "not in the model";
+    Model,
     /// A client counted a restarted server before the locks that it may have forgotten had expired.
-    Unguarded "restart not guarded";
+    Unguarded,
     /// A client reported a jump of a clock that had not jumped.
-    FalseClockStep "false clock step";
+    FalseClockStep,
     /// An error did not say that someone else held the lock, although most nodes worked.
-    FalseOutage "false outage";
+    FalseOutage,
     /// The votes of an expired lease do not show why it was not renewed.
-    NoCause  "expiry without a cause";
+    NoCause,
     /// A ticket was adopted twice, or after someone else had held the lock.
-    Succession "holder before the adopter";
+    Succession,
     /// An adoption that could not succeed made its ticket useless.
-    TicketWasted "ticket wasted";
+    TicketWasted,
     /// A client went on believing in a lease that its new primary lacked.
-    LateLoss "loss noticed late";
+    LateLoss,
+}
+
+impl From<ViolationKind> for &str {
+    fn from(kind: ViolationKind) -> Self {
+        kind.failure().id()
+    }
+}
+
+impl TryFrom<String> for ViolationKind {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Self, String> {
+        former::FAILURES.variant(&name)
+    }
 }
 
 impl ViolationKind {
@@ -259,7 +277,7 @@ impl Monitor {
     }
 
     pub(crate) fn violation(&self, kind: ViolationKind, text: String) {
-        self.tell(|| (String::from(VIOLATION), format!("{}: {text}", kind.name())));
+        self.tell(|| (String::from(VIOLATION), format!("{}: {text}", kind.failure().id())));
         let violation = Violation { at_ms: self.now_ms(), kind, text };
         self.state().violations.push(violation);
     }
@@ -267,7 +285,10 @@ impl Monitor {
     /// Reports two holders or a token that is too small, with the cause for which it is no failure.
     pub(crate) fn predicted(&self, kind: ViolationKind, cause: Cause, text: String) {
         self.tell(|| {
-            (String::from(PREDICTION), format!("{} ({}): {text}", kind.name(), cause.name()))
+            (
+                String::from(PREDICTION),
+                format!("{} ({}): {text}", kind.failure().id(), cause.failure().id()),
+            )
         });
         let violation = Violation { at_ms: self.now_ms(), kind, text };
         self.state().predicted.push(Predicted { cause, violation });

@@ -3,6 +3,7 @@
 use leasehold_sim::{Counter, ENOUGH_FOR_RARE, ENOUGH_SEEDS, Statistics};
 use leasehold_world::enum_table;
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 use crate::campaign::Options;
 use crate::deployment::history::Cause;
@@ -94,7 +95,7 @@ impl Statistics for Stats {
         if runs < ENOUGH_SEEDS {
             return Vec::new();
         }
-        let faults = FaultKind::ALL.into_iter().filter(|kind| kind.is_assumed());
+        let faults = FaultKind::VARIANTS.iter().copied().filter(|kind| kind.is_assumed());
         let faults = faults.filter(|&kind| self.faults.of(kind) == 0).map(FaultKind::name);
         // Results without any episode come from a release that had none.
         let (earlier, of_episodes) = Situation::ALL.split_at(Situation::Race as usize);
@@ -107,7 +108,7 @@ impl Statistics for Stats {
 
     fn is_in_format_1(name: &str) -> bool {
         // Both tables grow only at their ends.
-        let faults = &FaultKind::ALL[..=FaultKind::Jump as usize];
+        let faults = &FaultKind::VARIANTS[..=FaultKind::Jump as usize];
         let situations = &Situation::ALL[..=Situation::Checked as usize];
         faults.iter().any(|fault| fault.name() == name)
             || situations.iter().any(|situation| situation.name() == name)

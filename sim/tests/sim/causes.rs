@@ -7,6 +7,7 @@ use leasehold_sim::{
     record, record_plan,
 };
 use leasehold_world::{Lifecycle, Trace};
+use strum::VariantArray;
 
 use crate::every_option;
 
@@ -35,7 +36,7 @@ fn check_explanation(explained: &Explanation, trace: &Trace) {
         Cause::ExpiredNobodyHolds | Cause::NodeClockAhead => {
             assert!(says("expires at"), "{explained:?}");
         }
-        Cause::NodeLostState => assert!(has("crash"), "{explained:?}"),
+        Cause::NodeLostState => assert!(has("amnesia"), "{explained:?}"),
         Cause::LateOrRepeatedCommand => assert!(chain.len() > 1, "{explained:?}"),
         Cause::RealContention => assert!(says("the key holds"), "{explained:?}"),
         Cause::DeletedByAnother => assert!(says("deletes"), "{explained:?}"),
@@ -45,7 +46,7 @@ fn check_explanation(explained: &Explanation, trace: &Trace) {
 #[test]
 #[ignore = "slow"]
 fn a_replay_finds_the_same_causes_as_the_run() {
-    let (mut errors, mut losses) = ([0; Cause::ALL.len()], [0; Cause::ALL.len()]);
+    let (mut errors, mut losses) = ([0; Cause::VARIANTS.len()], [0; Cause::VARIANTS.len()]);
     for options in every_option() {
         // Only `joined` reports losses, and few of them have the cause `TakenByAnother`.
         let seeds = if options.lifecycle == Lifecycle::Joined { 1_000 } else { 150 };
@@ -59,7 +60,7 @@ fn a_replay_finds_the_same_causes_as_the_run() {
             }
             assert_eq!(cause_of(&trace), Ok(all.last().map(|explained| explained.cause)));
             let stats = &outcome.stats;
-            for cause in Cause::ALL {
+            for &cause in Cause::VARIANTS {
                 let with = |loss: bool| {
                     let same = |explained: &&Explanation| {
                         (explained.reported.is_loss(), explained.cause) == (loss, cause)

@@ -67,14 +67,14 @@ fn the_last_step_breaks_the_named_property() {
 #[test]
 fn files_are_named_by_seed_property_and_cause() {
     for CorpusTrace { folder, name, trace, .. } in corpus() {
-        let property = trace.breaks.map_or("", Property::name).replace(' ', "-");
+        let property = trace.breaks.map_or("", Property::name);
         let seed = trace.seed.unwrap_or_else(|| panic!("{folder}/{name} names no seed"));
         let named = name.strip_suffix(".trace").unwrap_or_else(|| panic!("{folder}/{name}"));
         let rest = named.strip_prefix(&format!("{seed}-{property}"));
         let suffix = rest.unwrap_or_else(|| panic!("{folder}/{name}"));
-        let cause = cause_of(&trace).unwrap().map_or(String::new(), |cause| {
-            format!("-{}", cause.name().replace([',', '\''], "").replace(' ', "-"))
-        });
+        let cause = cause_of(&trace)
+            .unwrap()
+            .map_or(String::new(), |cause| format!("-{}", cause.failure().id()));
         assert!(suffix.is_empty() || suffix == cause, "{folder}/{name}: the cause is {cause}");
         let case = case(trace.scope.settings()).replace('/', "-");
         assert!(folder.starts_with(&case), "{folder}/{name}");

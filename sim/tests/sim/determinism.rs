@@ -61,7 +61,7 @@ const DIGESTS: [(&str, u64, u64); 24] = [
     ("jump", 0xc2faec92c5ff2fde, 0xb0e34d6ede365266),
     ("resend", 0x3bfd642e142b0e17, 0x6776ebb1ca3d7349),
     ("scripts", 0x8cfcf65483d0a2e0, 0x1e55fc4c65153d7b),
-    ("cancel", 0xccf5b29e32642c9d, 0xdde7d32a7af239d7),
+    ("cancelled_acquisition", 0xccf5b29e32642c9d, 0xdde7d32a7af239d7),
     ("overlap", 0xd65081333b37b2d8, 0x4f220b11f006f56c),
     ("refusal", 0x623fb5b3135dcee6, 0xe268cf8631fae4f4),
 ];

@@ -7,6 +7,7 @@ use leasehold_world::{
     ClientSet, Effects, Lifecycle, Observer, Property, PropertySet, Scope, Step, Trace, World,
     WorldTime, affected, affected_covers, affected_properties, covered, observe, replay,
 };
+use strum::VariantArray;
 
 /// Checks every property and every coverage condition after each step, and records those that the
 /// simulator's shortcut would have missed: it only checks what the step can have affected.
@@ -29,12 +30,15 @@ impl Observer for PropertyChecker {
         let near = affected_covers(step, effects);
         let among = affected(step, effects);
         let met = covered(near, among.clients, world, scope);
-        let broken =
-            Property::ALL.into_iter().filter(|property| !property.holds(world, scope)).collect();
+        let broken = Property::VARIANTS
+            .iter()
+            .copied()
+            .filter(|property| !property.holds(world, scope))
+            .collect();
         let seen = covered(PropertySet::ALL, ClientSet::ALL, world, scope);
         let before =
             (std::mem::replace(&mut self.broken, broken), std::mem::replace(&mut self.seen, seen));
-        for property in Property::ALL {
+        for &property in Property::VARIANTS {
             let broke = self.broken.contains(&property) && !before.0.contains(&property);
             let occurred = self.seen.contains(property) && !before.1.contains(property);
             let noticed =

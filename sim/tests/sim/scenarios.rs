@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use leasehold_sim::{Cause, Explanation, cause_of, explain};
 use leasehold_world::{Property, Trace, replay};
+use strum::VariantArray;
 
 const LATE_MESSAGE: [Property; 4] = [
     Property::OrderAtNode,
@@ -320,7 +321,7 @@ fn every_interleaving_has_a_scenario_and_every_cause_occurs() {
         .flat_map(|name| explain(&read(name)).unwrap())
         .map(|explained| explained.cause)
         .collect();
-    assert_eq!(shown, Cause::ALL.into_iter().collect());
+    assert_eq!(shown, Cause::VARIANTS.iter().copied().collect());
 }
 
 /// The page lists every cause, and every numbered scenario with its causes.
@@ -328,16 +329,20 @@ fn every_interleaving_has_a_scenario_and_every_cause_occurs() {
 fn docs_causes_md_is_complete() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/internals/root-causes.md");
     let page = fs::read_to_string(page).unwrap();
-    for cause in Cause::ALL {
-        assert!(page.contains(&format!("| {} |", cause.name())), "{cause:?}");
+    for &cause in Cause::VARIANTS {
+        assert!(page.contains(&format!("| `{}` |", cause.failure().id())), "{cause:?}");
     }
     for name in scenarios().into_iter().filter(|name| name.starts_with(char::is_numeric)) {
         let row = page.lines().find(|line| line.contains(&format!("/{name}.trace)")));
         let row = row.unwrap_or_else(|| panic!("{name} is not on the page"));
         let causes: BTreeSet<Cause> =
             explain(&read(&name)).unwrap().into_iter().map(|explained| explained.cause).collect();
-        for cause in Cause::ALL {
-            assert_eq!(row.contains(cause.name()), causes.contains(&cause), "{name}: {cause:?}");
+        for &cause in Cause::VARIANTS {
+            assert_eq!(
+                row.contains(cause.failure().id()),
+                causes.contains(&cause),
+                "{name}: {cause:?}"
+            );
         }
         assert_eq!(row.contains("no message"), causes.is_empty(), "{name}");
     }

@@ -55,7 +55,7 @@ pub(super) fn admits_another_holder(library: Library) {
 /// Starts a renewal and its `join`. The holder's requests still run, but it gets no more replies.
 fn renew_with_late_replies(holder: &mut Client, nodes: &Nodes) {
     nodes.wait_for_replies();
-    nodes.add_fault("delay-reply 60m EVALSHA #1");
+    nodes.add_fault("reply_delay 60m EVALSHA #1");
     holder.run("renew");
     holder.send("join");
 }
@@ -77,7 +77,7 @@ fn one_late_reply_of_three_keeps_the_lock() {
     let mut holder = Client::warmed_up(&library, &nodes, LONG_TTL);
     holder.acquire(&nodes);
     let held = nodes.values();
-    nodes.proxies[0].add("delay-reply 60m EVALSHA #1".parse().unwrap());
+    nodes.proxies[0].add("reply_delay 60m EVALSHA #1".parse().unwrap());
     holder.run("renew");
     holder.run("join");
     nodes.wait_for_faults();

@@ -24,7 +24,7 @@ pub(super) fn orphan_after_reconnect(library: Library) {
     let nodes = Nodes::start(library.nodes);
     let mut client = Client::warmed_up(&library, &nodes, LONG_TTL);
     nodes.hold();
-    nodes.add_fault("half-open 1ms SET,EVALSHA #1");
+    nodes.add_fault("late_execution 1ms SET,EVALSHA #1");
     client.acquire(&nodes);
     assert_returns_after_release(&mut client, &nodes);
 }
@@ -35,7 +35,7 @@ pub(super) fn leftover(library: Library) {
     let nodes = Nodes::start(library.nodes);
     let mut client = Client::warmed_up(&library, &nodes, LONG_TTL);
     // Requests still run at once, so a clean-up would delete the key.
-    nodes.add_fault("delay-reply 60m EVALSHA");
+    nodes.add_fault("reply_delay 60m EVALSHA");
     client.assert_fails("acquire", "i/o timeout");
     nodes.wait_until_all(Option::is_some);
     let left = nodes.values();

@@ -4,6 +4,7 @@ use leasehold_program_tester::{
     self as tester, Hazard, Lock, Outcome, Plan, Scope, Verdict as Seen,
 };
 use leasehold_world::Property;
+use strum::VariantArray;
 
 use super::*;
 
@@ -184,7 +185,7 @@ fn a_violation_that_the_file_accepts_is_not_ruled_out() {
     assert_eq!(case.field(WORK_ENDS).standing, Standing::NotObservable);
     let finding = case.finds(Hazard::WorksAfterExpiry, "partition renew#1").compare().findings;
     assert_eq!(finding[0].relation, Relation::Predicted);
-    assert_eq!(finding[0].confirmed, ["work exclusion"]);
+    assert_eq!(finding[0].confirmed, ["works_after_expiry"]);
 }
 
 #[test]
@@ -280,7 +281,7 @@ fn every_contradiction_has_a_field_and_check_never_rules_out_what_it_reports() {
             assert_eq!(case.names(Standing::Contradicted).len(), 1, "{hazard} in {text}");
             let other_form = rules::rule(hazard, tester::Form::StoresKey, &case.file).unwrap();
             let known: Vec<Property> = rule.properties().chain(other_form.properties()).collect();
-            for property in Property::ALL {
+            for &property in Property::VARIANTS {
                 let is_namesake = property.failures().contains(&hazard.failure());
                 assert!(!is_namesake || known.contains(&property), "{hazard}: {property:?}");
             }

@@ -42,14 +42,11 @@ fn execute(nodes: &mut Nodes, words: &[&str]) -> Result<String, String> {
             let json = serde_json::to_string(&nodes.report()).map_err(|error| error.to_string())?;
             return Ok(format!("${}\r\n{json}\r\n", json.len()));
         }
-        // `ADVANCE` is the earlier name.
-        ("JUMP" | "ADVANCE", [time]) => {
+        ("JUMP", [time]) => {
             let by_us = step_us(time)?;
             (0..nodes.count()).for_each(|node| nodes.step_clock(node, by_us));
         }
-        ("JUMP" | "ADVANCE", [time, node]) => {
-            nodes.step_clock(number(nodes, node)?, step_us(time)?)
-        }
+        ("JUMP", [time, node]) => nodes.step_clock(number(nodes, node)?, step_us(time)?),
         ("STOP", [node]) => nodes.restart(number(nodes, node)?, true, Duration::MAX),
         ("STOP", [node, time]) => nodes.restart(number(nodes, node)?, true, duration(time)?),
         ("AMNESIA", [node]) => nodes.restart(number(nodes, node)?, false, Duration::ZERO),

@@ -193,7 +193,7 @@ fn only_keys_with_a_token_are_locks() {
 fn clocks_can_be_moved() {
     let mut nodes = Nodes::start(2);
     nodes.ask_all("SET lock holder-a NX PX 5000");
-    nodes.ask(0, "FAKE ADVANCE 10s 1").unwrap();
+    nodes.ask(0, "FAKE JUMP 10s 1").unwrap();
     assert_eq!(nodes.ask(1, "GET lock"), Ok(None));
     assert_eq!(nodes.ask(0, "GET lock"), Ok(Some("holder-a".to_owned())));
     nodes.ask(0, "fake advance -10s").unwrap();
@@ -242,8 +242,8 @@ fn errors_say_what_is_wrong() {
         ("FAKE PANIC", "wrong number of arguments for 'PANIC'. Try FAKE HELP."),
         ("FAKE STOP", "wrong number of arguments for 'STOP'. Try FAKE HELP."),
         ("FAKE STOP 2", "there is no node '2'; the nodes are 0 to 1"),
-        ("FAKE ADVANCE 10", "'10' is not a time such as 500ms, 10s or 1m"),
-        ("FAKE ADVANCE 100years", "'100years' is more than 35 years"),
+        ("FAKE JUMP 10", "'10' is not a time such as 500ms, 10s or 1m"),
+        ("FAKE JUMP 100years", "'100years' is more than 35 years"),
         ("PANIC", "unknown command 'PANIC'"),
     ] {
         let error = nodes.ask(0, command).unwrap_err().to_string();

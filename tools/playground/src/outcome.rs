@@ -31,7 +31,6 @@ pub(crate) struct Outcome {
 /// A [`Violation`], with its trace as text.
 #[derive(Serialize)]
 struct Finding {
-    property: &'static str,
     severity: Severity,
     possible_only: bool,
     #[serde(flatten)]
@@ -65,7 +64,6 @@ impl Outcome {
     /// What is known while more is searched. It can fail, but not pass.
     pub(crate) fn partial(verdict: &Verdict, description: &Description) -> Outcome {
         let finding = |violation: &Violation| Finding {
-            property: violation.property.name(),
             severity: violation.severity,
             possible_only: violation.possible_only,
             failure: Failure {

@@ -118,17 +118,17 @@ impl FaultInjector {
         let max = min + number(rng, 0..200);
         let faults = [
             ("requests are delayed", format!("delay {min}ms..{max}ms")),
-            ("replies are delayed", format!("delay-reply {min}ms..{max}ms")),
-            ("a request is lost with its connection", format!("drop {late}ms #{nth}")),
-            ("a reply is lost with its connection", format!("drop-reply {late}ms #{nth}")),
+            ("replies are delayed", format!("reply_delay {min}ms..{max}ms")),
+            ("a request is lost with its connection", format!("loss {late}ms #{nth}")),
+            ("a reply is lost with its connection", format!("reply_loss {late}ms #{nth}")),
             ("connections are reset", format!("reset /{nth}")),
             (
                 "a connection ends, and a request arrives later",
-                format!("half-open {late}ms /{nth}"),
+                format!("late_execution {late}ms /{nth}"),
             ),
             (
                 "a connection ends, and a SET arrives later",
-                format!("half-open {late}ms SET #{nth}"),
+                format!("late_execution {late}ms SET #{nth}"),
             ),
             ("a partition; new connections wait", "partition".to_owned()),
             ("a partition; new connections fail", "partition refuse".to_owned()),

@@ -24,18 +24,18 @@ macro_rules! own_trace {
 }
 
 pub(super) const LATE_SET: [&str; 2] = [
-    counterexample!("faults-joined-touch-pooled-release-does-not-wait-no-orphan"),
-    counterexample!("hazards-detached-touch-pooled-no-orphan"),
+    counterexample!("faults-joined-touch-pooled-release-does-not-wait-acquired_after_own_release"),
+    counterexample!("hazards-detached-touch-pooled-acquired_after_own_release"),
 ];
 pub(super) const LATE_SET_WITH_LEASEHOLD: [&str; 2] =
     [own_trace!("late-set-pooled"), own_trace!("late-set-fifo")];
 pub(super) const RESET: [&str; 1] =
-    [counterexample!("faults-joined-touch-fifo-reset-without-KILL-no-orphan")];
+    [counterexample!("faults-joined-touch-fifo-reset-without-KILL-acquired_after_own_release")];
 pub(super) const RESET_WITH_LEASEHOLD: [&str; 1] = [own_trace!("late-set-reset")];
 pub(super) const RENEWAL: [&str; 3] = [
-    counterexample!("hazards-detached-touch_or_set-fifo-no-zombie"),
-    counterexample!("hazards-double_check-touch_or_set-fifo-no-zombie"),
-    counterexample!("hazards-sleep-touch_or_set-pooled-no-zombie"),
+    counterexample!("hazards-detached-touch_or_set-fifo-renewal_recreates_key"),
+    counterexample!("hazards-double_check-touch_or_set-fifo-renewal_recreates_key"),
+    counterexample!("hazards-sleep-touch_or_set-pooled-renewal_recreates_key"),
 ];
 pub(super) const RENEWAL_WITH_LEASEHOLD: [&str; 3] = [
     own_trace!("renewal-at-stop-fifo"),

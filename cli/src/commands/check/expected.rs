@@ -6,12 +6,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use leasehold_model::fencing;
 use leasehold_model::scopes::ScopeName;
-use leasehold_world::{LockFailure, Property, counted};
+use leasehold_world::counted;
 use serde::{Deserialize, Serialize};
 
-use super::verdict::Verdict;
+use super::verdict::{Verdict, present_name};
 use crate::exit::Failure;
 use crate::input::read_json;
 
@@ -48,7 +47,7 @@ pub(crate) fn read(path: Option<&Path>) -> Result<Vec<Expectation>, Failure> {
     let mut own: Vec<Expectation> = read_json(path, "expected verdicts", remedy)?;
     for wanted in &mut own {
         let breaks = std::mem::take(&mut wanted.breaks).into_iter();
-        wanted.breaks = breaks.map(|(name, steps)| (property_name(name), steps)).collect();
+        wanted.breaks = breaks.map(|(name, steps)| (present_name(&name), steps)).collect();
     }
     for fallback in built_in.into_iter().filter(|it| it.optional) {
         if own.iter().all(|it| it.case != fallback.case) {
@@ -56,14 +55,6 @@ pub(crate) fn read(path: Option<&Path>) -> Result<Vec<Expectation>, Failure> {
         }
     }
     Ok(own)
-}
-
-/// The name that verdicts have for a property that a file may call by the identifier of its failure.
-fn property_name(name: String) -> String {
-    if LockFailure::named(&name) == Some(LockFailure::FencingTokenTooSmall) {
-        return fencing::TOKENS_GROW.to_owned();
-    }
-    Property::named(&name).map_or(name, |property| property.name().to_owned())
 }
 
 /// Describes each difference between `verdicts` and the expectations in one sentence. `is_complete`
@@ -193,7 +184,7 @@ mod tests {
             check(&|wanted| wanted.states += 1);
             check(&|wanted| wanted.reason.clear());
             check(&|wanted| {
-                wanted.breaks.insert("room for messages".to_owned(), 1);
+                wanted.breaks.insert("model_too_small".to_owned(), 1);
             });
             for property in expected[index].breaks.keys() {
                 check(&|wanted| {

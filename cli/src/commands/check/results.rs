@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::counterexamples::save_counterexamples;
-use super::verdict::Verdict;
+use super::verdict::{Verdict, present_name};
 use super::{mismatches, table};
 use crate::ci::{TestCase, TestResult};
 use crate::exit::{ExitStatus, Failure, print_line};
@@ -190,6 +190,10 @@ impl Results {
                         .map(|it| it.parse())
                         .transpose()
                         .map_err(|error| Failure::Trace { path: part.path.clone(), error })?;
+                    broken.property = present_name(&broken.property);
+                }
+                for name in &mut verdict.unmeasured {
+                    *name = present_name(name);
                 }
                 rows.push((turn, (case, verdict)));
             }

@@ -23,8 +23,7 @@ fn verdict_text(verdict: &Verdict) -> String {
     broken.sort_by_key(|broken| !broken.is_hazard());
     let texts = broken.iter().map(|broken| {
         let level = if broken.is_hazard() { Level::Error } else { Level::Note };
-        let name = broken.property.replace(' ', "\u{a0}");
-        format!("{} {}", coloured(level, &name), broken.steps).replace(' ', "\u{a0}")
+        format!("{}\u{a0}{}", coloured(level, &broken.property), broken.steps)
     });
     format!("violates: {}", texts.collect::<Vec<_>>().join(", "))
 }

@@ -1,7 +1,15 @@
 //! The result of `check` for one case: a scope that the model checker searched.
 
+use leasehold_failures::{LockFailure, former};
 use leasehold_world::{Property, Trace};
 use serde::{Deserialize, Serialize};
+
+/// What verdicts call the property that has this name in a stored file.
+pub(super) fn present_name(stored: &str) -> String {
+    // That of fencing tokens has a search of its own, and is no `Property`.
+    let failure = former::FAILURES.find(stored, LockFailure::named).map(LockFailure::id);
+    Property::stored_as(stored).map(Property::name).or(failure).unwrap_or(stored).to_owned()
+}
 
 /// A property that the search found violated.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -11,7 +11,7 @@ mod symptoms;
 mod wording;
 
 use leasehold_failures::log::{Message, NOT_RELEASED, NOT_RENEWED, failures_in};
-use leasehold_failures::{LockFailure, is_same_name, letters};
+use leasehold_failures::{LockFailure, former, is_same_name, letters};
 use leasehold_model::description::{Caution, Library};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -22,7 +22,9 @@ use crate::report::Report;
 use articles::{Article, article};
 use failed_call::failed_call_in;
 pub(crate) use input::mark_words;
+use leasehold_world::Property;
 use recipes::Recipe;
+use strum::VariantArray;
 use symptoms::{NOTHING_RUNS, SYMPTOMS, Symptom};
 use wording::{is_complaint, symptom_in};
 
@@ -63,7 +65,6 @@ struct Entry {
     language: Option<&'static str>,
     code: Option<&'static str>,
     in_recipes: bool,
-    aliases: &'static [&'static str],
 }
 
 impl Entry {
@@ -79,7 +80,6 @@ impl Entry {
             language: fix.map(|fix| fix.language),
             code: fix.map(|fix| fix.code),
             in_recipes: fix.is_some_and(|fix| fix.is_in_recipes),
-            aliases: failure.aliases(),
         }
     }
 
@@ -121,18 +121,18 @@ fn code(name: &str) -> Result<&'static str, Failure> {
     if let Some(recipe) = Recipe::named(name) {
         return Ok(recipe.code);
     }
-    let named: Vec<Entry> = LockFailure::all_named(name).map(Entry::of).collect();
-    let problem = match named.as_slice() {
-        [Entry { code: Some(code), .. }] => return Ok(code),
-        [entry] => format!("there is no code for {}", entry.failure),
-        [] if name.parse::<Library>().is_ok() => return Err(unknown(name)),
-        [] => "--code needs the name of a library or of a failure".to_owned(),
-        several => {
-            let names: Vec<&str> = several.iter().map(|entry| entry.failure).collect();
-            format!("--code needs one failure, but this name stands for {}", names.join(", "))
-        }
+    let problem = match failure_named(name).map(Entry::of) {
+        Some(Entry { code: Some(code), .. }) => return Ok(code),
+        Some(entry) => format!("there is no code for {}", entry.failure),
+        None if name.parse::<Library>().is_ok() => return Err(unknown(name)),
+        None => "--code needs the name of a library or of a failure".to_owned(),
     };
     Err(Failure::Argument(format!("{problem}. {}", recipes::pointer())))
+}
+
+/// The failure with this name, or that of the property with this name.
+fn failure_named(name: &str) -> Option<LockFailure> {
+    LockFailure::named(name).or_else(|| Property::named(name).map(Property::failure))
 }
 
 /// Never repeats `text`, in which a password can have any form.
@@ -142,10 +142,9 @@ fn answer(text: &str) -> Result<Report<Value>, Failure> {
         recipe.add_to(&mut report);
         return Ok(report);
     }
-    let named: Vec<LockFailure> = LockFailure::all_named(text).collect();
-    if !named.is_empty() {
-        // A name such as "deadlock" is also an everyday word for a symptom with other causes.
-        return Ok(report_on(&named, symptom_in(text), |report, entries| {
+    if let Some(failure) = failure_named(text) {
+        // A name such as "contention" is also an everyday word for a symptom with other causes.
+        return Ok(report_on(&[failure], symptom_in(text), |report, entries| {
             entries.iter().for_each(|entry| entry.add_to(report));
         }));
     }
@@ -232,7 +231,7 @@ fn caution(text: &str) -> Option<Report<Value>> {
 }
 
 fn list() -> Report<Value> {
-    let mut all = LockFailure::ALL.to_vec();
+    let mut all = LockFailure::VARIANTS.to_vec();
     all.sort_by_key(|failure| {
         let kind = article(*failure).fix.map(|fix| fix.kind);
         (kind.is_none(), kind)
@@ -288,8 +287,13 @@ fn unknown(name: &str) -> Failure {
     })
 }
 
-/// The identifiers of the failures whose names are most like `name`, or contain it.
+/// The identifiers of the failures that were once called `name`, or else of those whose names are most like it, or
+/// contain it.
 fn similar(name: &str) -> Vec<&'static str> {
+    let renamed = Vec::from_iter(former::FAILURES.present(name));
+    if !renamed.is_empty() {
+        return renamed;
+    }
     let wanted: String = letters(name).collect();
     let likeness = |known: &str| {
         let known: String = letters(known).collect();
@@ -297,9 +301,8 @@ fn similar(name: &str) -> Vec<&'static str> {
         let likeness = strsim::normalized_damerau_levenshtein(&known, &wanted);
         if is_part { likeness.max(SIMILAR) } else { likeness }
     };
-    let rate =
-        |failure: &LockFailure| (failure.names().map(likeness).fold(0.0, f64::max), failure.id());
-    let mut rated: Vec<(f64, &str)> = LockFailure::ALL.iter().map(rate).collect();
+    let rate = |failure: &LockFailure| (likeness(failure.id()), failure.id());
+    let mut rated: Vec<(f64, &str)> = LockFailure::VARIANTS.iter().map(rate).collect();
     rated.retain(|(likeness, _)| *likeness >= SIMILAR);
     rated.sort_by(|one, other| other.0.total_cmp(&one.0));
     rated.into_iter().take(SUGGESTIONS).map(|(_, id)| id).collect()

@@ -9,6 +9,7 @@ use leasehold_model::verdict::{Status, needless, premises, summary};
 use leasehold_protocol::Micros;
 use leasehold_world::{LockFailure, Named, Property, Trace, WorldTime, counted, failure_of};
 use serde_json::{Value, json};
+use strum::VariantArray;
 
 use crate::exit::ExitStatus;
 use crate::layout::{printable, shell_word};
@@ -131,7 +132,7 @@ impl Reply {
                 |it: &Property| it.failure() == self.asked && it.failures().contains(&found);
             // "Still" is for a changed lock, which the old run no longer fits.
             let has = if self.search().is_some() { "still has" } else { "has" };
-            let what = if found == self.asked || Property::ALL.iter().any(covers) {
+            let what = if found == self.asked || Property::VARIANTS.iter().any(covers) {
                 format!("{has} {}", found.id())
             } else if cause == Some(self.asked) {
                 format!("{has} {asked}, the cause of {}", found.id())

@@ -6,6 +6,7 @@ use leasehold_model::description::Description;
 use leasehold_model::recheck::Answer;
 use leasehold_sim::{Cause, ENOUGH_SEEDS, Plan, Stats, record_plan, up_to_cause};
 use leasehold_world::{LockFailure, Trace, replay};
+use strum::VariantArray;
 
 use super::ReplayArgs;
 use super::answer::{Evidence, Reply};
@@ -19,7 +20,7 @@ use crate::search::Limits;
 
 /// Whether `sim` names it as the root cause of a lost lease, or of "lock already taken".
 pub(super) fn is_cause_of_loss(failure: LockFailure) -> bool {
-    Cause::ALL.map(Cause::failure).contains(&failure)
+    Cause::VARIANTS.iter().any(|cause| cause.failure() == failure)
 }
 
 /// A seed of the built-in lock, up to its first failure with this cause.

@@ -24,7 +24,7 @@ use crate::trace_file;
 /// The result for one trace.
 #[derive(Serialize)]
 struct Entry {
-    /// `check` saves a trace under the name of its failure, and again under that of its property.
+    /// The files that have this trace.
     files: Vec<String>,
     passed: bool,
     findings: Value,
@@ -115,10 +115,6 @@ fn distinct_traces(
             },
             Err(failure) => invalid.push(failure),
         }
-    }
-    // Users know a trace by the name of its failure, such as two_holders. Those of properties have hyphens.
-    for (_, files) in &mut traces {
-        files.sort_by_key(|file| file.to_string_lossy().matches('-').count());
     }
     Ok(traces)
 }

@@ -160,7 +160,7 @@ fn save(stamped: &Stamped<Stats>, failing: &mut [Failing], folder: &Path) -> Res
     let mutant = stamped.results.options.mutant.map(|it| format!("-{}", it.name()));
     let folder = folder.join(format!("client{}", mutant.unwrap_or_default()));
     for it in failing {
-        let name = it.kind.name().replace(' ', "-");
+        let name = it.kind.failure().id();
         let path = folder.join(format!("{}-{name}.{EXTENSION}", it.seed));
         let Some(plan) = &it.plan else {
             stamped.not_reproduced(path)?;

@@ -11,7 +11,7 @@ use leasehold_sim::{DescribedLock, Options, ReportKind, Results, Stats};
 use leasehold_world::{Property, PropertySet, Scope};
 use serde::{Deserialize, Serialize};
 
-use super::results::{Stamped, parse_digest, sum};
+use super::results::{Stamped, sum};
 use super::{Output, SimArgs, report, simulate};
 use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure};
@@ -28,7 +28,7 @@ struct Simulated<'a> {
     outcome: &'a Outcome,
     seeds: &'a Range<u64>,
     /// In hexadecimal, because JavaScript would round the number.
-    digest: String,
+    digest_hex: String,
     stats: &'a Stats,
     #[serde(flatten)]
     stamp: serde_json::Value,
@@ -41,7 +41,6 @@ struct Mergeable {
     /// The text of the file.
     description: String,
     results: Results,
-    digest: String,
 }
 
 /// A user's file.
@@ -92,12 +91,12 @@ pub(super) fn merge(
 ) -> Result<ExitStatus, Failure> {
     let first: Mergeable = parts.files[0].parse()?;
     let results = sum(parts, args.seeds.as_ref(), |part| {
-        let Mergeable { description, results, digest, .. } = part.parse()?;
+        let Mergeable { description, results, .. } = part.parse()?;
         if description != first.description {
             return Err(parts.files[0]
                 .conflict(part, "simulate different descriptions; merge each by itself"));
         }
-        Ok(Results { digest: parse_digest(part, &digest)?, ..results })
+        Ok(results)
     })?;
     conclude(
         &Lock::parse(&first.file, &first.description)?,
@@ -186,12 +185,11 @@ fn conclude(
         fields["results"] =
             serde_json::json!(Results { options: Options::default(), ..results.clone() });
     }
-    let digest = format!("{digest:016x}");
     let mut report = Report::new(Simulated {
         version: 1,
         outcome: &outcome,
         seeds,
-        digest,
+        digest_hex: format!("{digest:016x}"),
         stats,
         stamp: fields,
     });

@@ -25,7 +25,7 @@ use crate::output::{check_folder, write};
 use crate::progress::{now, stop_on_signal, work_bar};
 use crate::seeds::{OPTION_NAMES, SeedOptions, Seeds, command_line};
 use crate::shard::args::{MergeArgs, Output};
-use crate::shard::parts::{Kind, Parts};
+use crate::shard::parts::{Kind, Part, Parts};
 use crate::shard::{Shard, Stamp};
 use results::Stamped;
 
@@ -126,7 +126,7 @@ pub(crate) fn merge(
         Kind::SimFile => file::merge(args, parts, &stop, tests),
         #[cfg(servers)]
         Kind::SimClient => client::print_and_save(
-            &results::sum(parts, wanted, results::read)?,
+            &results::sum(parts, wanted, Part::parse)?,
             output,
             false,
             &stop,
@@ -137,13 +137,9 @@ pub(crate) fn merge(
             "results of `sim --client` need a build on Unix, without --no-default-features"
                 .to_owned(),
         )),
-        Kind::Sim | Kind::Check => print_and_save(
-            &results::sum(parts, wanted, results::read)?,
-            output,
-            false,
-            &stop,
-            tests,
-        ),
+        Kind::Sim | Kind::Check => {
+            print_and_save(&results::sum(parts, wanted, Part::parse)?, output, false, &stop, tests)
+        }
     }
 }
 
@@ -186,7 +182,7 @@ fn simulate<S: Statistics>(
     // Without a last seed, --for is meant to end the campaign.
     let needs_all = args.shard.is_some() || all.end < u64::MAX;
     let truncated = results.seeds != seeds && (needs_all || stop.load(Ordering::Relaxed));
-    Ok(Stamped::new(Stamp::new(args.shard, format!("seeds {all:?}"), truncated), results))
+    Ok(Stamped { stamp: Stamp::new(args.shard, format!("seeds {all:?}"), truncated), results })
 }
 
 /// Prints the results and saves failing seeds.
@@ -265,5 +261,5 @@ fn folder_name(options: &Options) -> String {
 }
 
 fn file_name(seed: u64, property: Property) -> String {
-    format!("{seed}-{}.trace", property.name().replace(' ', "-"))
+    format!("{seed}-{}.trace", property.name())
 }

@@ -4,8 +4,7 @@ use std::ops::Range;
 
 use leasehold_sim::{MergeError, Results, Statistics};
 use leasehold_world::counted;
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::exit::{ExitStatus, Failure};
 use crate::report::{Level, Report};
@@ -21,20 +20,9 @@ pub(super) struct Stamped<S: Statistics> {
     pub(super) stamp: Stamp,
     #[serde(flatten)]
     pub(super) results: Results<S>,
-    /// JavaScript rounds `digest`.
-    digest_hex: String,
-}
-
-#[derive(Deserialize)]
-struct ExactDigest {
-    digest_hex: Option<String>,
 }
 
 impl<S: Statistics> Stamped<S> {
-    pub(super) fn new(stamp: Stamp, results: Results<S>) -> Self {
-        Stamped { stamp, digest_hex: format!("{:016x}", results.digest), results }
-    }
-
     /// A part of a campaign need not cover everything, and no campaign what was added after it ran.
     fn not_covered(&self) -> Vec<&'static str> {
         if !self.stamp.is_whole() {
@@ -58,7 +46,7 @@ impl<S: Statistics> Stamped<S> {
 
     /// Adds the digest, and what the results lack.
     pub(super) fn add_to<T: Serialize>(&self, report: &mut Report<T>) {
-        report.text(format!("Digest of all runs: {}", self.digest_hex));
+        report.text(format!("Digest of all runs: {:016x}", self.results.digest));
         for what in self.not_covered() {
             report.finding(Level::Error, format!("NOT COVERED: {what}"), "");
         }
@@ -91,25 +79,6 @@ impl<S: Statistics> Stamped<S> {
         ));
         Ok(())
     }
-}
-
-/// Reads the results that a file of `sim` or `sim --client` consists of.
-pub(super) fn read<S: Statistics>(part: &Part) -> Result<Results<S>, Failure>
-where
-    Results<S>: DeserializeOwned,
-{
-    let mut results: Results<S> = part.parse()?;
-    if let Some(hex) = part.parse::<ExactDigest>()?.digest_hex {
-        results.digest = parse_digest(part, &hex)?;
-    }
-    Ok(results)
-}
-
-pub(super) fn parse_digest(part: &Part, hex: &str) -> Result<u64, Failure> {
-    u64::from_str_radix(hex, 16).map_err(|_| Failure::Input {
-        path: part.path.clone(),
-        reason: format!("the digest {hex:?} is not a hexadecimal number; run this part again"),
-    })
 }
 
 /// Adds up the results in `parts`, which must cover `wanted`.
@@ -145,5 +114,5 @@ pub(super) fn sum<S: Statistics>(
         stamp.missing.extend(gaps.iter().map(|gap| format!("seeds {gap:?} are missing")));
         stamp.truncated = !stamp.missing.is_empty();
     }
-    Ok(Stamped::new(stamp, total))
+    Ok(Stamped { stamp, results: total })
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, FromArgMatches};
 use leasehold_failures::remedy_for_pasted;
 use leasehold_processes::variables::{RESERVED, expand};
+use leasehold_program_tester::Hazard;
 use toml::de::{DeTable, DeValue};
 
 use super::args::{Settings, TestArgs};
@@ -330,6 +331,8 @@ fn with_option(words: &mut Vec<String>, field: &Field<'_>) -> Result<Settings, I
         let is_set = is_set.ok_or_else(|| field.invalid("takes true or false, without quotes"))?;
         words.extend(is_set.then(|| format!("--{}", field.name)));
         Vec::new()
+    } else if ["allow", "require"].contains(&field.name) {
+        field.list()?.iter().flat_map(|values| values.split(',')).map(with_present_name).collect()
     } else if matches!(option.get_action(), clap::ArgAction::Append) {
         field.list()?
     } else {
@@ -341,6 +344,15 @@ fn with_option(words: &mut Vec<String>, field: &Field<'_>) -> Result<Settings, I
         let rule = error.source().map_or("write a value".to_owned(), ToString::to_string);
         field.invalid(&format!("is \"{:.100}\": {rule}", values.join(", ")))
     })
+}
+
+/// A value such as `works_after_pause@cache:*`, in which a former name of the hazard is replaced.
+fn with_present_name(value: &str) -> String {
+    let (name, locks) = value.split_at(value.find('@').unwrap_or(value.len()));
+    match Hazard::try_from(name.to_owned()) {
+        Ok(hazard) => format!("{hazard}{locks}"),
+        Err(_) => value.to_owned(),
+    }
 }
 
 #[cfg(test)]
@@ -366,6 +378,16 @@ command = ["./job", "$1"]
 replay = "plans"
 description = "lock.toml"
 "#;
+
+    #[test]
+    fn a_file_may_have_former_names_of_hazards_but_an_option_may_not() {
+        let text = "version = 1\n[test.a]\ncommand = 'job'\nallow = 'residue,two workers@cache:*'";
+        let project = parse(text, Path::new("")).unwrap();
+        let allowed = project.tests[0].settings.allow.iter().map(ToString::to_string);
+        assert_eq!(Vec::from_iter(allowed), ["no_ttl", "works_after_expiry@cache:*"]);
+        let error = options().try_get_matches_from(["--allow=residue"]).unwrap_err().to_string();
+        assert!(error.contains("it is now called no_ttl"), "{error}");
+    }
 
     #[test]
     fn tests_keep_their_order_and_paths_start_at_the_file() {

@@ -14,6 +14,7 @@ pub use symptoms::{DENIED, LOST, NOT_RELEASED, NOT_RENEWED, Symptom};
 use crate::LockFailure;
 use crate::table::REPORT_IT;
 use messages::{MESSAGES, Messages};
+use strum::VariantArray;
 use words::{Words, unescaped};
 
 /// An error message of a lock library.
@@ -100,7 +101,7 @@ pub fn failures_in(log: &str) -> Vec<LockFailure> {
         text.contains(id) && words.contains(id) && (is_only_ours || is_marked)
             || log.contains(failure.sentence())
     };
-    let mut named: Vec<_> = LockFailure::ALL.iter().copied().filter(is_named).collect();
+    let mut named: Vec<_> = LockFailure::VARIANTS.iter().copied().filter(is_named).collect();
     named.sort_by_key(|failure| text.find(failure.id()));
     named
 }

@@ -1,3 +1,5 @@
+use strum::VariantArray;
+
 use super::symptoms::{DENIED, LOST, NO_ANSWER, NOT_RELEASED, NOT_RENEWED, REFUSED};
 use super::*;
 
@@ -85,7 +87,7 @@ fn a_line_of_other_software_is_not_explained() {
 #[test]
 #[ignore = "slow"]
 fn our_own_lines_name_their_failure() {
-    for &failure in LockFailure::ALL {
+    for &failure in LockFailure::VARIANTS {
         let json = format!(r#"{{"failure": "{}"}}"#, failure.id());
         for line in [failure.labelled(), failure.hint(), failure.sentence().to_owned(), json] {
             assert_eq!(failures_in(&format!("10:00 \x1b[31merror\x1b[0m: {line}")), [failure]);

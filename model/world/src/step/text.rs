@@ -52,17 +52,16 @@ impl<I: WorldTime, const N: usize, const C: usize> Step<I, N, C> {
             Step::Reply { client, node, index } => write!(f, "reply c{client} n{node} #{index}"),
             Step::Reset { client, node } => write!(f, "reset c{client} n{node}"),
             Step::Connect { client, node } => write!(f, "connect c{client} n{node}"),
-            Step::Crash { node, keeps } => {
-                write!(f, "crash n{node} {}", if *keeps { "keep" } else { "lose" })
-            }
+            Step::Crash { node, keeps: true } => write!(f, "crash n{node}"),
+            Step::Crash { node, keeps: false } => write!(f, "amnesia n{node}"),
             Step::Restart(node) => write!(f, "restart n{node}"),
             Step::FailOver(node) => write!(f, "failover n{node}"),
             Step::Promote(node) => write!(f, "promote n{node}"),
             Step::Follow { client, node } => write!(f, "follow c{client} n{node}"),
             Step::Replicate(node) => write!(f, "replicate n{node}"),
             Step::Resend { client, node, index } => write!(f, "resend c{client} n{node} #{index}"),
-            Step::Refuse { client, node, index } => write!(f, "refuse c{client} n{node} #{index}"),
-            Step::LoseScripts(node) => write!(f, "forget n{node}"),
+            Step::Refuse { client, node, index } => write!(f, "refusal c{client} n{node} #{index}"),
+            Step::LoseScripts(node) => write!(f, "scripts n{node}"),
             Step::MeetRival { client, node, index } => {
                 write!(f, "rival c{client} n{node} #{index}")
             }
@@ -170,37 +169,27 @@ impl<I: WorldTime, const N: usize, const C: usize> Step<I, N, C> {
             "stall" => Step::Stall(client(&mut words)?),
             "pause" => Step::Pause(client(&mut words)?),
             "resume" => Step::Resume(client(&mut words)?),
-            "run" | "reply" | "resend" | "refuse" | "refusal" | "rival" => {
+            "run" | "reply" | "resend" | "refusal" | "rival" => {
                 let (client, node) = (client(&mut words)?, node(&mut words)?);
                 let index = message(&mut words)?;
                 match verb {
                     "run" => Step::Run { client, node, index },
                     "reply" => Step::Reply { client, node, index },
-                    "refuse" | "refusal" => Step::Refuse { client, node, index },
+                    "refusal" => Step::Refuse { client, node, index },
                     "rival" => Step::MeetRival { client, node, index },
                     _ => Step::Resend { client, node, index },
                 }
             }
             "reset" => Step::Reset { client: client(&mut words)?, node: node(&mut words)? },
             "connect" => Step::Connect { client: client(&mut words)?, node: node(&mut words)? },
-            "crash" => {
-                let node = node(&mut words)?;
-                let keeps = match words.rest.next() {
-                    None | Some("keep") => true,
-                    Some("lose") => false,
-                    Some(other) => {
-                        return Err(ParseStepError::Bad(other.to_owned(), "keep or lose"));
-                    }
-                };
-                Step::Crash { node, keeps }
-            }
+            "crash" => Step::Crash { node: node(&mut words)?, keeps: true },
             "amnesia" => Step::Crash { node: node(&mut words)?, keeps: false },
             "restart" => Step::Restart(node(&mut words)?),
             "failover" => Step::FailOver(node(&mut words)?),
             "promote" => Step::Promote(node(&mut words)?),
             "follow" => Step::Follow { client: client(&mut words)?, node: node(&mut words)? },
             "replicate" => Step::Replicate(node(&mut words)?),
-            "forget" | "scripts" => Step::LoseScripts(node(&mut words)?),
+            "scripts" => Step::LoseScripts(node(&mut words)?),
             "load" => Step::LoadScripts(node(&mut words)?),
             "heal" => Step::Heal(client(&mut words)?),
             "advance" => {

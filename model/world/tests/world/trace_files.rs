@@ -210,7 +210,7 @@ fn an_unknown_step_is_reported_in_the_replay() {
 #[test]
 fn missing_and_wrong_headers_are_reported() {
     let text = include_str!(
-        "../../../../reports/counterexamples/hazards-detached-touch-fifo-no-stray-message.trace"
+        "../../../../reports/counterexamples/hazards-detached-touch-fifo-renewal_after_own_release.trace"
     );
     let with = |from: &str, to: &str| parsed(&text.replacen(from, to, 1)).unwrap_err().to_string();
     assert!(with("unit ticks", "ticks").starts_with("line 2: "));
@@ -229,7 +229,7 @@ fn damaged() -> impl Strategy<Value = String> {
     let piece = prop_oneof![
         any::<String>(),
         "[ 0-9a-z#|{}\",:\n-]{0,20}",
-        Just("breaks no zombie\n".to_owned()),
+        Just("breaks renewal_recreates_key\n".to_owned()),
         Just("seed 7\n".to_owned()),
         Just("end 3\n".to_owned()),
     ];
@@ -305,5 +305,5 @@ end 20"#,
     let replayed = replay(&trace.unwrap()).unwrap();
     assert!(replayed.frames[19].line.note.contains("lock already taken"));
     let broken: Vec<&str> = replayed.broken.iter().map(|(_, property)| property.name()).collect();
-    assert_eq!(broken, ["no renewal after stop", "order at the node", "nothing reported after"]);
+    assert_eq!(broken, ["renewal_after_stop", "release_overtakes_renewal", "report_after_stop"]);
 }

@@ -1,6 +1,7 @@
 //! Draws a plan with Sentinels or a cluster.
 
 use leasehold::testing::rng::Rng;
+use strum::VariantArray;
 
 use super::sentinel::CONVERSION_MS;
 use super::{Deployment, Topology, hash_tag};
@@ -46,7 +47,7 @@ impl Plan {
             }
         }
         for _ in 0..rng.between(0, 8) {
-            let kind = rng.pick(&FaultKind::ALL);
+            let kind = rng.pick(FaultKind::VARIANTS);
             if kind.is_assumed() && !kind.is_operation() {
                 let client = rng.between(0, plan.clients.len() as u64 - 1) as usize;
                 let client = (kind == FaultKind::Partition && rng.percent(50)).then_some(client);

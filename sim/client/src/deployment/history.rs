@@ -7,27 +7,46 @@ use std::collections::BTreeMap;
 
 use leasehold::testing::Write;
 use leasehold::testing::server::StoredValue;
-use leasehold_world::{LockFailure, enum_table};
+use leasehold_failures::former;
+use leasehold_world::LockFailure;
+use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 use super::{Deployment, hash_tag};
 use crate::plan::Plan;
 
-enum_table! {
-    /// A documented limit of Redis that can give a lock two holders, or a token that is too small.
-    Cause;
-
+/// A documented limit of Redis that can give a lock two holders, or a token that is too small.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, VariantArray,
+)]
+#[serde(into = "&str", try_from = "String")]
+pub enum Cause {
     /// Clients wait for no replica, and the promoted one lacked a write of the lease.
-    NotReplicated "write not replicated";
+    NotReplicated,
     /// Clients wait for no replica, and the old primary granted or renewed the lease after the promotion.
-    TwoPrimaries "two live primaries";
+    TwoPrimaries,
     /// Clients wait for only some replicas, and the promoted one lacked a write of the lease.
-    SomeReplicas "not all replicas awaited";
+    SomeReplicas,
     /// The new primary lacked a write of the lease, and a fault kept its client from finding out.
-    CutOff "client cut off during a failover";
+    CutOff,
     /// The clock of the new primary was further ahead than the drift allowance covers.
-    ClockAhead "replica clock ahead";
+    ClockAhead,
     /// Keys had been migrated to a primary, and not yet to the replica that replaced it.
-    Migration "failover after a slot move";
+    Migration,
+}
+
+impl From<Cause> for &str {
+    fn from(cause: Cause) -> Self {
+        cause.failure().id()
+    }
+}
+
+impl TryFrom<String> for Cause {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Self, String> {
+        former::FAILURES.variant(&name)
+    }
 }
 
 impl Cause {

@@ -203,7 +203,7 @@ fn messages_are_tracked_when_their_index_changes() {
     }
     // A crash drops all messages to and from the server.
     let crash = Faults { crashes_losing: 1, ..Faults::default() };
-    let dead = with_steps(crash, &["start c0", "run c0 n1 #0", "crash n1 lose", "run c0 n2 #0"]);
+    let dead = with_steps(crash, &["start c0", "run c0 n1 #0", "amnesia n1", "run c0 n2 #0"]);
     check_diagram("node crashed", &dead);
     let svg = draw(&dead).unwrap();
     let document = Document::parse(&svg).unwrap();
@@ -242,7 +242,8 @@ fn traces_that_cannot_be_replayed_are_refused() {
 
 #[test]
 fn the_root_cause_is_shown_unless_it_is_the_failure_itself() {
-    for (property, has_cause) in [("no-stray-message", false), ("true-cause", true)] {
+    for (property, has_cause) in [("renewal_after_own_release", false), ("false_lock_taken", true)]
+    {
         let name = format!("hazards-detached-touch-fifo-{property}.trace");
         let (_, trace) = counterexamples().into_iter().find(|(file, _)| *file == name).unwrap();
         let reasons = Replayed::new(&trace).unwrap().root_cause().unwrap().reasons();

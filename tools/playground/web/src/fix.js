@@ -65,7 +65,7 @@ export function hideFix() {
  * @param {Outcome} outcome
  */
 export function isFixed({ finding }, { findings, truncated, unchecked }) {
-  const remains = findings.some(({ property }) => property === finding.property);
+  const remains = findings.some(({ failure }) => failure === finding.failure);
   return !remains && !truncated && unchecked.length === 0;
 }
 
@@ -78,7 +78,7 @@ export function isFixed({ finding }, { findings, truncated, unchecked }) {
 export function whatRemains({ findings }, earlier) {
   const errors = findings.filter(({ severity }) => severity === "error");
   const causes = new Set(errors.map(({ failure, cause }) => cause?.[0] ?? failure)).size;
-  const areOld = errors.every((error) => earlier.some(({ property }) => property === error.property));
+  const areOld = errors.every((error) => earlier.some(({ failure }) => failure === error.failure));
   const [remain, were] = causes === 1 ? ["remains", "It was"] : ["remain", "They were"];
   return [
     `One problem is fixed, and ${counted(causes, "other")} ${remain}.`,

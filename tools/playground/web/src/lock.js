@@ -216,11 +216,11 @@ function conclusion({ status, lock, unchecked, findings, has_assumptions }, seed
  * @param {Finding[]} earlier The findings before it.
  */
 function concludeFix(fix, outcome, earlier) {
-  const { sentence, property } = fix.finding;
+  const { sentence, failure } = fix.finding;
   if (isFixed(fix, outcome)) {
     showFix(fix, "Fixed:", sentence);
     if (outcome.status === "fails") showVerdict(verdict, "improved", ...whatRemains(outcome, earlier));
-  } else if (outcome.findings.some((finding) => finding.property === property)) {
+  } else if (outcome.findings.some((finding) => finding.failure === failure)) {
     showFix(fix, "This change is not enough.", `Still possible: ${sentence}`);
   } else {
     showFix(fix, "One line is changed.", "Whether that helps is not known.");
@@ -270,9 +270,12 @@ function showFindings(outcome, description) {
   );
 }
 
-/** @param {Finding} finding */
-function idOf({ property }) {
-  return `finding-${property.replaceAll(" ", "-")}`;
+/**
+ * Two findings can have one failure. Their sentences then differ.
+ * @param {Finding} finding
+ */
+function idOf({ sentence }) {
+  return `finding-${sentence.replaceAll(" ", "-")}`;
 }
 
 /**

@@ -53,7 +53,6 @@ export interface Failure {
 }
 
 export interface Finding extends Failure {
-  property: string;
   severity: "error" | "warning" | "allowed" | "harmless";
   possible_only: boolean;
   trace: string | null;

@@ -82,7 +82,7 @@ async function assertSame(outcome, expected, read) {
   assert.equal(outcome.findings.length, expected.findings.length);
   for (const [index, finding] of outcome.findings.entries()) {
     const theirs = expected.findings[index];
-    const fields = ["property", "failure", "severity", "possible_only", "sentence", "remedy"];
+    const fields = ["failure", "severity", "possible_only", "sentence", "remedy"];
     for (const field of /** @type {(keyof typeof finding)[]} */ (fields)) {
       assert.equal(finding[field], theirs[field]);
     }
@@ -179,7 +179,7 @@ test("the simulator's verdicts, digests and traces equal the native ones", async
       native(args, { "lock.toml": description }),
     ]);
     await assertSame(outcome, JSON.parse(output), read);
-    assert.equal(outcome.digest, JSON.parse(output).digest);
+    assert.equal(outcome.digest, JSON.parse(output).digest_hex);
   }
   await page.fill("#seeds", "300");
   await press(page, "Simulate");
@@ -242,11 +242,11 @@ test("a trace continues with other steps and faults, and the program replays it"
   await page.click('#choices button[value="run c0 n0 #0"]');
   await sees(page, "#current", /Step 9 of 9: n0 runs extend/);
   // The trace has no budget for this fault.
-  await page.click('#choices button[value="crash n0 lose"]');
+  await page.click('#choices button[value="amnesia n0"]');
   await sees(page, "#current", "Step 10 of 10");
   await sees(page, "#state", "n0 is down");
   const trace = await text(page, "#trace-text");
-  assert.doesNotMatch(trace, /^breaks no stray message/m);
+  assert.doesNotMatch(trace, /^breaks renewal_after_own_release/m);
   const { output } = await native(["replay", "own.trace"], { "own.trace": trace });
   assert.match(output, /crash/);
 

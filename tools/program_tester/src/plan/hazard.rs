@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use leasehold_failures::{former, is_same_name};
 use leasehold_history::{Cause, LockFailure, Severity};
 use serde::{Deserialize, Serialize};
 
@@ -175,8 +176,7 @@ impl FromStr for Hazard {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Hazard, String> {
-        let is_named =
-            |hazard: &Hazard| LockFailure::all_named(text).any(|named| named == hazard.failure());
+        let is_named = |hazard: &Hazard| is_same_name(hazard.name(), text);
         let unlisted = Cause::ALL
             .iter()
             .copied()
@@ -185,16 +185,17 @@ impl FromStr for Hazard {
         let found = Hazard::ALL.iter().copied().chain(unlisted).find(is_named);
         found.ok_or_else(|| {
             let names: Vec<&str> = Hazard::ALL.iter().map(|known| known.name()).collect();
-            format!("{text:?} is not a hazard; choose one of {}", names.join(", "))
+            format!("{text:?} is not a hazard; {}", former::FAILURES.advice(text, &names))
         })
     }
 }
 
+/// Reads the name in a stored file, which may be a former one.
 impl TryFrom<String> for Hazard {
     type Error = String;
 
     fn try_from(text: String) -> Result<Hazard, String> {
-        text.parse()
+        former::FAILURES.find(&text, |name| name.parse().ok()).map_or_else(|| text.parse(), Ok)
     }
 }
 

@@ -96,13 +96,12 @@ fn parse(text: &str) -> Result<Rule, String> {
         |word: &&str| word.starts_with(|c: char| c.is_ascii_digit()) && !word.ends_with('%');
     let time = words.next_if(is_time).map(str::parse::<Range>).transpose()?;
     let required = || time.ok_or_else(|| format!("a time is missing, as in {name} 50ms"));
-    // Where there are two words, the second is an earlier name.
     let fault = match name {
         "delay" => Fault::Delay(required()?),
-        "reply_delay" | "delay-reply" => Fault::DelayReply(required()?),
-        "loss" | "drop" => Fault::Drop(time),
-        "reply_loss" | "drop-reply" => Fault::DropReply(time),
-        "late_execution" | "half-open" => Fault::HalfOpen(required()?),
+        "reply_delay" => Fault::DelayReply(required()?),
+        "loss" => Fault::Drop(time),
+        "reply_loss" => Fault::DropReply(time),
+        "late_execution" => Fault::HalfOpen(required()?),
         "reset" => Fault::Reset,
         "partition" => Fault::Partition { refuses: words.next_if_eq(&"refuse").is_some() },
         _ => {
@@ -252,18 +251,6 @@ mod tests {
     }
 
     #[test]
-    fn earlier_names_mean_the_same_faults() {
-        for (name, earlier) in [
-            ("reply_delay", "delay-reply"),
-            ("loss", "drop"),
-            ("reply_loss", "drop-reply"),
-            ("late_execution", "half-open"),
-        ] {
-            assert_eq!(rule(&format!("{name} 5ms")).fault, rule(&format!("{earlier} 5ms")).fault);
-        }
-    }
-
-    #[test]
     fn a_window_limits_a_rule_in_time() {
         let is_active = |text: &str, s| rule(text).is_active(Duration::from_secs(s));
         assert!(!is_active("reset @5s..7s", 4) && is_active("reset @5s..7s", 5));
@@ -279,9 +266,9 @@ mod tests {
             ("delay 50 SET", "\"50\" is not a time"),
             ("delay 5ms..1ms", "\"5ms..1ms\" ends before it begins"),
             ("delay 2000h", "\"2000h\" is not a time such as 500us or 2s, at most 24h"),
-            ("drop SET #0", "\"#0\" needs a whole number above 0"),
-            ("drop SET 101%", "\"101%\" is not a probability"),
-            ("drop S€T", "\"S€T\" is not a command"),
+            ("loss SET #0", "\"#0\" needs a whole number above 0"),
+            ("loss SET 101%", "\"101%\" is not a probability"),
+            ("loss S€T", "\"S€T\" is not a command"),
             ("reset @5s", "a time window is @FROM..UNTIL"),
             ("partition SET", "a partition affects all requests, so \"SET\" is not allowed"),
         ] {
@@ -293,7 +280,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_text_panics(
-            text in "[a-z0-9 .%#/@=,-]{0,40}|(delay|drop|reset) [0-9a-z.%#/@ ]{0,30}",
+            text in "[a-z0-9 .%#/@=,-]{0,40}|(delay|loss|reset) [0-9a-z.%#/@ ]{0,30}",
         ) {
             let _ = text.parse::<Rule>();
         }

@@ -130,7 +130,7 @@ fn without_rules_data_is_forwarded_unchanged_however_it_is_chunked() {
 
 #[test]
 fn pushes_do_not_count_as_replies() {
-    let (_server, proxy) = start(&["drop-reply GET"]);
+    let (_server, proxy) = start(&["reply_loss GET"]);
     let mut client = Client::connect(&proxy);
     let Received::Bytes(hello) = client.query("HELLO 3") else { panic!() };
     assert!(hello.starts_with('%'), "{hello}");
@@ -160,7 +160,7 @@ fn a_delay_also_delays_later_commands_on_the_connection() {
 
 #[test]
 fn a_reply_delay_does_not_delay_the_command() {
-    let (server, proxy) = start(&["delay-reply 150ms SET"]);
+    let (server, proxy) = start(&["reply_delay 150ms SET"]);
     let mut client = Client::connect(&proxy);
     let started = now();
     client.send("SET k v");
@@ -171,7 +171,7 @@ fn a_reply_delay_does_not_delay_the_command() {
 
 #[test]
 fn a_dropped_request_is_not_executed_and_nothing_after_it_is_answered() {
-    let (server, proxy) = start(&["drop SET #1"]);
+    let (server, proxy) = start(&["loss SET #1"]);
     let mut client = Client::connect(&proxy);
     client.send("SET k v");
     client.send("SET l v");
@@ -187,7 +187,7 @@ fn a_dropped_request_is_not_executed_and_nothing_after_it_is_answered() {
 
 #[test]
 fn the_command_of_a_dropped_reply_is_executed() {
-    let (server, proxy) = start(&["drop-reply SET with=k"]);
+    let (server, proxy) = start(&["reply_loss SET with=k"]);
     let mut client = Client::connect(&proxy);
     assert_eq!(client.query("SET other v"), bytes("+OK\r\n"));
     client.send("SET k v");
@@ -202,7 +202,7 @@ fn the_command_of_a_dropped_reply_is_executed() {
 
 #[test]
 fn a_drop_with_a_time_resets_the_connection() {
-    let (server, proxy) = start(&["drop 50ms SET", "drop-reply 50ms INCR"]);
+    let (server, proxy) = start(&["loss 50ms SET", "reply_loss 50ms INCR"]);
     let mut client = Client::connect(&proxy);
     assert_eq!(client.query("SET k v"), Received::Reset);
     assert_eq!(get(&server, "k"), None);
@@ -214,7 +214,7 @@ fn a_drop_with_a_time_resets_the_connection() {
 
 #[test]
 fn a_request_on_a_half_open_connection_arrives_after_the_client_disconnects() {
-    let (server, proxy) = start(&["half-open 500ms SET"]);
+    let (server, proxy) = start(&["late_execution 500ms SET"]);
     let mut client = Client::connect(&proxy);
     let started = now();
     assert_eq!(client.query("SET k v"), Received::End);
@@ -272,7 +272,7 @@ fn a_reset_closes_both_sides_and_loses_the_request() {
 
 #[test]
 fn nothing_passes_in_a_partition_and_new_connections_wait() {
-    let (server, proxy) = start(&["delay-reply 500ms INCR"]);
+    let (server, proxy) = start(&["reply_delay 500ms INCR"]);
     let mut client = Client::connect(&proxy);
     client.send("INCR n");
     expect_value(&server, "n", "1");
@@ -311,7 +311,7 @@ fn a_partition_rule_lasts_for_its_time_window() {
 
 #[test]
 fn outside_their_time_window_rules_inject_nothing() {
-    let (_server, proxy) = start(&["drop PING @60m..", "reset @0ms..1ms"]);
+    let (_server, proxy) = start(&["loss PING @60m..", "reset @0ms..1ms"]);
     sleep(ms(5));
     assert_eq!(Client::connect(&proxy).query("PING"), bytes("+PONG\r\n"));
     assert_eq!(fault_counts(&proxy), [(0, 0), (0, 0)]);
@@ -338,7 +338,7 @@ fn the_same_seed_selects_the_same_requests() {
 
 #[test]
 fn other_protocols_are_forwarded_unchanged() {
-    let (_server, proxy) = start(&["drop GET"]);
+    let (_server, proxy) = start(&["loss GET"]);
     let mut client = Client::connect(&proxy);
     client.0.write_all(b"PING\r\nGET k\r\n").unwrap();
     client.expect("+PONG\r\n$-1\r\n");
