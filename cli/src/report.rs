@@ -6,13 +6,15 @@ use comfy_table::{
     CellAlignment, ColumnConstraint, ContentArrangement, Table as Grid, Width, presets,
 };
 use serde::Serialize;
+use strum::IntoStaticStr;
 
 use crate::exit::{ExitStatus, Failure, print_styled, print_verbatim};
 use crate::layout::{Stream, WIDTH, fitted, printable_lines, wrapped_for};
 
 /// How serious a finding is. The order is that in which findings are sorted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "snake_case")]
 pub enum Level {
     Error,
     Warning,
@@ -213,12 +215,7 @@ impl From<ExitStatus> for Level {
 
 impl Level {
     pub(crate) fn name(self) -> &'static str {
-        match self {
-            Level::Error => "error",
-            Level::Warning => "warning",
-            Level::Note => "note",
-            Level::Ok => "ok",
-        }
+        self.into()
     }
 
     fn style(self) -> Style {

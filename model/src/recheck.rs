@@ -11,6 +11,7 @@ use leasehold_world::{
     LockFailure, Named, Property, PropertySet, Role, Scope, ScopeError, Settings, Trace, WorldTime,
     failure_of, replay,
 };
+use strum::VariantArray;
 
 use crate::Unseen;
 use crate::description::{Description, Fault, Library, Severity};
@@ -143,7 +144,8 @@ impl<'a> Question<'a> {
                 .push(format!("the saved run is one of {other}, and the file describes {own}"));
         }
         let is_tested = |it: &Fault| faults.contains(it) || connection_faults.contains(it);
-        let dropped = Fault::ALL.into_iter().filter(|it| it.occurs_in(old) && !is_tested(it));
+        let dropped =
+            Fault::VARIANTS.iter().copied().filter(|it| it.occurs_in(old) && !is_tested(it));
         differences.extend(dropped.map(|fault| {
             format!("the saved run has the fault {:?}, which the file does not list", fault.name())
         }));

@@ -18,6 +18,7 @@ use crate::description::{
 };
 use crate::{CaseReport, Unseen};
 use checker::Checker;
+use strum::VariantArray;
 
 /// The checker is compiled for no more.
 const MAX_NODES: u8 = 5;
@@ -462,7 +463,8 @@ pub fn unchecked_faults<'a>(
     settings: impl Iterator<Item = &'a Settings> + Clone,
 ) -> Option<String> {
     let is_unchecked = |fault: &Fault| !settings.clone().any(|it| fault.is_covered_by(it));
-    let unchecked = Vec::from_iter(Fault::ALL.into_iter().filter(is_unchecked).map(Fault::name));
+    let unchecked =
+        Vec::from_iter(Fault::VARIANTS.iter().copied().filter(is_unchecked).map(Fault::name));
     (!unchecked.is_empty()).then(|| format!("Faults not checked: {}.", unchecked.join(", ")))
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use indicatif::HumanCount;
 use leasehold_cli::{Checked, ExitStatus, Failure, Level, Limits, Report, check_built_in};
 use leasehold_model::description::{Library, Severity, Usage};
+use strum::VariantArray;
 
 use crate::write_report;
 
@@ -82,7 +83,7 @@ fn report(rows: &[Row]) -> Report<()> {
         ]
     });
     report.table(["library", "usage", "verdict", "failures", "known limits", "states"], cells);
-    let presets = Library::ALL.map(Library::preset);
+    let presets = Library::VARIANTS.iter().map(|library| library.preset());
     report.table(
         ["the model follows", "not checked, and can give two holders", "also left out"],
         presets.map(|it| [it.source.clone(), it.risks.join("; "), it.leaves_out.join("; ")]),

@@ -9,10 +9,9 @@ use strum::VariantArray;
 use crate::stats::ReportKind;
 
 /// The root cause of a "lock already taken" error or of a lost lease.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, VariantArray,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "&str", try_from = "String")]
+#[derive(VariantArray)]
 pub enum Cause {
     /// A renewal was sent after the stop and executed after the release.
     StrayRenewalAfterRelease,

@@ -23,7 +23,7 @@ pub fn not_covered(stats: &Stats, options: &Options, runs: u64) -> Vec<&'static 
     });
     let mut missing: Vec<&str> = faults.map(Fault::name).collect();
     if matches!(options.profile, Profile::Swarm | Profile::Hostile | Profile::HandOver) {
-        let reports = ReportKind::ALL.into_iter();
+        let reports = ReportKind::VARIANTS.iter().copied();
         let reports =
             reports.filter(|&it| expects_report(options, it) && stats.reports.of(it) == 0);
         missing.extend(reports.map(ReportKind::name));

@@ -19,21 +19,9 @@ use crate::rng::Rng;
 const ANY: u8 = u8::MAX;
 
 /// A fault that can occur in a run.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    Hash,
-    PartialOrd,
-    Ord,
-    Serialize,
-    Deserialize,
-    IntoStaticStr,
-    VariantArray,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "&str", try_from = "String")]
+#[derive(IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 pub enum Fault {
     /// Messages are slow, or stuck for longer than a lease.
@@ -249,7 +237,8 @@ pub(crate) enum Frequency {
 }
 
 /// The faults to inject.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Profile {
     /// No faults: usual delays, and clocks within the drift allowance.
     Calm,
@@ -272,6 +261,7 @@ pub enum Profile {
     HandOver,
     /// A single fault, in every seed. `overlap` also pauses renewal tasks, because leases cannot
     /// overlap otherwise, and `refusal` resets some connections.
+    #[strum(transparent)]
     Only(Fault),
 }
 
@@ -292,17 +282,7 @@ impl Profile {
 
     /// The name used on the command line.
     pub fn name(self) -> &'static str {
-        match self {
-            Profile::Calm => "calm",
-            Profile::Swarm => "swarm",
-            Profile::Hostile => "hostile",
-            Profile::Drift => "drift",
-            Profile::Restart => "restart",
-            Profile::Repair => "repair",
-            Profile::Contention => "contention",
-            Profile::HandOver => "handover",
-            Profile::Only(fault) => fault.name(),
-        }
+        self.into()
     }
 
     /// Whether the library must not break any property. With `amnesia` it may, because the restart

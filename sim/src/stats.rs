@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use leasehold_protocol::LossCause;
-use leasehold_world::{Property, Report, enum_table};
+use leasehold_world::{Property, Report};
 use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantArray};
 
 use crate::campaign::Statistics;
 use crate::cause::Cause;
@@ -12,35 +13,52 @@ use crate::coverage::not_covered;
 use crate::fault::Fault;
 use crate::options::Options;
 
-enum_table! {
-    /// The kind of a [`Report`].
-    ReportKind;
-
+/// The kind of a [`Report`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[derive(IntoStaticStr, VariantArray)]
+pub enum ReportKind {
     /// The lock was acquired.
-    Acquired "acquired";
+    #[strum(serialize = "acquired")]
+    Acquired,
     /// The lock was not acquired.
-    Denied "denied";
+    #[strum(serialize = "denied")]
+    Denied,
     /// A renewal succeeded.
-    Extended "extended";
+    #[strum(serialize = "extended")]
+    Extended,
     /// A renewal failed because too few nodes answered.
-    RenewalFailed "renewal failed";
+    #[strum(serialize = "renewal failed")]
+    RenewalFailed,
     /// The error "lock already taken".
-    AlreadyTaken "lock already taken";
+    #[strum(serialize = "lock already taken")]
+    AlreadyTaken,
     /// The lease expired before a renewal succeeded.
-    LostExpired "lost: expired";
+    #[strum(serialize = "lost: expired")]
+    LostExpired,
     /// A quorum of nodes no longer stores the key.
-    LostGone "lost: gone";
+    #[strum(serialize = "lost: gone")]
+    LostGone,
     /// A quorum of nodes no longer stores the key, and another client's value was seen.
-    LostTaken "lost: taken";
+    #[strum(serialize = "lost: taken")]
+    LostTaken,
     /// The lock was released.
-    Released "released";
+    #[strum(serialize = "released")]
+    Released,
     /// The lock was released, but not every node acknowledged it in time.
-    Unsettled "released, unsettled";
+    #[strum(serialize = "released, unsettled")]
+    Unsettled,
     /// The lease was handed over.
-    HandedOver "handed over";
+    #[strum(serialize = "handed over")]
+    HandedOver,
 }
 
 impl ReportKind {
+    /// What output calls it.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
     pub fn of<I>(report: &Report<I>) -> ReportKind {
         match report {
             Report::Acquired { .. } => ReportKind::Acquired,

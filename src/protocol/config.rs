@@ -39,32 +39,55 @@ pub enum Transport {
     Pooled,
 }
 
-macro_rules! named {
-    ($type:ty, $expected:literal, $($variant:path => $name:literal),+) => {
-        impl $type {
-            /// The name used on the command line and in trace files.
-            pub fn name(self) -> &'static str {
-                match self { $($variant => $name),+ }
-            }
+impl Extend {
+    /// The name used on the command line and in trace files.
+    pub fn name(self) -> &'static str {
+        match self {
+            Extend::Touch => "touch",
+            Extend::TouchOrSet => "touch_or_set",
         }
-        impl fmt::Display for $type {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.pad(self.name())
-            }
-        }
-        impl FromStr for $type {
-            type Err = UnknownName;
-            fn from_str(text: &str) -> Result<Self, UnknownName> {
-                match text { $($name => Ok($variant),)+ _ => Err(UnknownName($expected)) }
-            }
-        }
-    };
+    }
 }
 
-named!(Extend, "touch or touch_or_set",
-    Extend::Touch => "touch", Extend::TouchOrSet => "touch_or_set");
-named!(Transport, "fifo or pooled",
-    Transport::Fifo => "fifo", Transport::Pooled => "pooled");
+impl fmt::Display for Extend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+impl FromStr for Extend {
+    type Err = UnknownName;
+
+    fn from_str(text: &str) -> Result<Self, UnknownName> {
+        let mut all = [Extend::Touch, Extend::TouchOrSet].into_iter();
+        all.find(|known| known.name() == text).ok_or(UnknownName("touch or touch_or_set"))
+    }
+}
+
+impl Transport {
+    /// The name used on the command line and in trace files.
+    pub fn name(self) -> &'static str {
+        match self {
+            Transport::Fifo => "fifo",
+            Transport::Pooled => "pooled",
+        }
+    }
+}
+
+impl fmt::Display for Transport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+impl FromStr for Transport {
+    type Err = UnknownName;
+
+    fn from_str(text: &str) -> Result<Self, UnknownName> {
+        let mut all = [Transport::Fifo, Transport::Pooled].into_iter();
+        all.find(|known| known.name() == text).ok_or(UnknownName("fifo or pooled"))
+    }
+}
 
 /// The text is not one of the valid names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -14,10 +14,12 @@ use leasehold::{Client, Guard};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use rslock::{LockGuard, LockManager};
+use strum::{IntoStaticStr, VariantArray};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Implementation {
     /// This library. Like rslock it retries after up to 10 ms, and it has no restart guard, because
     /// the servers are new.
@@ -41,27 +43,9 @@ pub enum Implementation {
 }
 
 impl Implementation {
-    const ALL: [Implementation; 7] = [
-        Implementation::Leasehold,
-        Implementation::Rslock,
-        Implementation::GoRedsync,
-        Implementation::Rueidislock,
-        Implementation::ByHand,
-        Implementation::ByHandWithTimeout,
-        Implementation::Raw,
-    ];
-
     /// The name on the command line of a client.
     pub fn name(self) -> &'static str {
-        match self {
-            Implementation::Leasehold => "leasehold",
-            Implementation::Rslock => "rslock",
-            Implementation::GoRedsync => "go-redsync",
-            Implementation::Rueidislock => "rueidislock",
-            Implementation::ByHand => "by-hand",
-            Implementation::ByHandWithTimeout => "by-hand-with-timeout",
-            Implementation::Raw => "raw",
-        }
+        self.into()
     }
 }
 
@@ -69,7 +53,11 @@ impl FromStr for Implementation {
     type Err = &'static str;
 
     fn from_str(name: &str) -> Result<Implementation, Self::Err> {
-        Implementation::ALL.into_iter().find(|it| it.name() == name).ok_or("unknown implementation")
+        Implementation::VARIANTS
+            .iter()
+            .copied()
+            .find(|it| it.name() == name)
+            .ok_or("unknown implementation")
     }
 }
 

@@ -4,6 +4,7 @@
 use std::io::{BufRead, Write, stdin, stdout};
 use std::time::Duration;
 
+use strum::{IntoStaticStr, VariantArray};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 
@@ -11,7 +12,8 @@ use super::cores::pin;
 use super::implementations::{ByHand, Implementation, Leasehold, LockClient, Raw, Rslock};
 use super::turn_stats::{Turn, TurnStats, now};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Work {
     /// One task repeatedly acquires and releases an uncontended key.
     Cycles,
@@ -28,39 +30,27 @@ pub enum Work {
 }
 
 impl Work {
-    const ALL: [Work; 5] =
-        [Work::Cycles, Work::Acquisitions, Work::OwnKeys, Work::OneKey, Work::Leases];
-
     /// The name on the command line of a client.
     pub fn name(self) -> &'static str {
-        match self {
-            Work::Cycles => "cycles",
-            Work::Acquisitions => "acquisitions",
-            Work::OwnKeys => "own-keys",
-            Work::OneKey => "one-key",
-            Work::Leases => "leases",
-        }
+        self.into()
     }
 }
 
 /// The tokio runtime of a client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]
 pub enum Threads {
     /// The current-thread runtime.
+    #[strum(serialize = "current-thread")]
     One,
     /// The multi-thread runtime with two worker threads.
+    #[strum(serialize = "multi-thread")]
     Many,
 }
 
 impl Threads {
-    const ALL: [Threads; 2] = [Threads::One, Threads::Many];
-
     /// The name of the runtime in the table and on the command line of a client.
     pub fn name(self) -> &'static str {
-        match self {
-            Threads::One => "current-thread",
-            Threads::Many => "multi-thread",
-        }
+        self.into()
     }
 
     fn runtime(self) -> Runtime {
@@ -105,8 +95,8 @@ impl Task {
         let [work, implementation, threads, core, count, key, urls @ ..] = args else {
             panic!("too few arguments: {args:?}")
         };
-        let work = Work::ALL.into_iter().find(|known| known.name() == work);
-        let threads = Threads::ALL.into_iter().find(|known| known.name() == threads);
+        let work = Work::VARIANTS.iter().copied().find(|known| known.name() == work);
+        let threads = Threads::VARIANTS.iter().copied().find(|known| known.name() == threads);
         Task {
             work: work.expect("a known workload"),
             implementation: implementation.parse().expect("a known implementation"),
@@ -326,7 +316,7 @@ mod tests {
     #[test]
     fn a_task_can_be_passed_as_arguments() {
         let implementations = [Implementation::Raw, Implementation::ByHand, Implementation::Rslock];
-        for (work, implementation) in Work::ALL.into_iter().zip(implementations) {
+        for (work, implementation) in Work::VARIANTS.iter().copied().zip(implementations) {
             let (key, urls) = ("k".to_owned(), vec!["redis://127.0.0.1:1".to_owned(); 3]);
             let threads = Threads::Many;
             let task = Task { work, implementation, threads, core: 1, count: 64, key, urls };

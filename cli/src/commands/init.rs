@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use leasehold_model::description::{Library, template};
+use strum::VariantArray;
 
 use crate::exit::{ExitStatus, Failure, print_verbatim};
 use crate::layout::shell_word;
@@ -18,7 +19,7 @@ pub(crate) struct InitArgs {
     #[cfg_attr(not(servers), arg(required = true))]
     #[arg(long, value_name = "NAME",
         ignore_case = true,
-        value_parser = PossibleValuesParser::new(Library::ALL.map(with_aliases))
+        value_parser = PossibleValuesParser::new(Library::VARIANTS.iter().copied().map(with_aliases))
             .try_map(|name| name.parse::<Library>()))]
     library: Option<Library>,
     /// The file to write, which must not exist; - for standard output

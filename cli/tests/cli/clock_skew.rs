@@ -2,6 +2,7 @@
 
 use leasehold_model::description::{Description, Library};
 use serde_json::Value;
+use strum::VariantArray;
 
 use crate::own_lock::Folder;
 use crate::workflow::safe;
@@ -28,7 +29,7 @@ fn assert_verdict(lock: &str, clocks: &str, fails: bool) -> Folder {
 #[test]
 #[ignore = "slow"]
 fn every_library_survives_a_drift_within_its_margin_and_no_large_jump() {
-    for library in Library::ALL {
+    for &library in Library::VARIANTS {
         let lock = safe(library) + "nodes = 1\n";
         // Some libraries have no margin, so their users must keep one.
         let has_none = lock.parse::<Description>().unwrap().scope.settings().drift_ppm == 0;

@@ -8,6 +8,7 @@ use leasehold_history::monitor::EXAMPLE;
 use leasehold_model::description::{Description, Library};
 use leasehold_tests::command::{Ended, command, leasehold};
 use serde_json::{Value, json};
+use strum::VariantArray;
 use tempfile::TempDir;
 
 /// As MONITOR prints it: markup, an escape sequence, a line break, NUL, and two invisible characters.
@@ -339,7 +340,7 @@ fn labels_are_shown_as_text_without_their_tokens() {
 fn the_description_has_what_was_observed() {
     let lease = Lease::new("a", 0);
     let folder = Folder::with(&[race("a", 0), lease.acquire() + &lease.release(9, true)]);
-    for name in Library::ALL.map(Library::name) {
+    for name in Library::VARIANTS.iter().copied().map(Library::name) {
         for (log, code, renews) in [(0, 1, true), (1, 0, false)] {
             folder.run(&format!("{log}.log --library {name} --description {name}{log}"), code);
             let Description { scope, .. } = folder.read(&format!("{name}{log}")).parse().unwrap();

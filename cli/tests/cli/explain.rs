@@ -13,7 +13,7 @@ use leasehold_tests::command::{Ended, command, leasehold};
 use leasehold_world::{Named, Property, Trace, failure_of};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strum::VariantArray;
+use strum::{IntoEnumIterator, VariantArray};
 
 #[derive(Deserialize)]
 struct Entry {
@@ -85,11 +85,11 @@ fn every_failure_that_a_command_can_print_has_an_entry() {
         let is_listed = entry.found_by.iter().any(|command| commands.contains(&command.as_str()));
         assert!(is_listed, "{failure:?} is found by one of {commands:?}");
     };
-    for &cause in Cause::ALL {
+    for &cause in Cause::VARIANTS {
         assert_eq!(json!(cause), cause.failure().id());
         check(cause.failure(), &["diagnose", "fake"]);
     }
-    for &hazard in Hazard::ALL {
+    for hazard in Hazard::iter() {
         assert_eq!(json!(hazard), hazard.failure().id());
         check(hazard.failure(), &["test"]);
     }
@@ -557,7 +557,7 @@ Unless your settings plant one of these defects, report it to Leasehold with the
 
 fn section(entry: &Entry) -> String {
     let failure = LockFailure::named(&entry.failure).unwrap();
-    let in_logs = Cause::ALL.iter().find(|cause| cause.failure() == failure);
+    let in_logs = Cause::VARIANTS.iter().find(|cause| cause.failure() == failure);
     let in_test = entry.failure.parse::<Hazard>().ok();
     let found_by = entry.found_by.iter().map(|command| {
         let severity = match command.as_str() {

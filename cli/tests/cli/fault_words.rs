@@ -24,7 +24,7 @@ fn listed(place: &str) -> BTreeSet<&'static str> {
 
 #[test]
 fn the_manual_has_the_faults_of_descriptions_and_profiles() {
-    let of_descriptions = description::Fault::ALL.iter().map(|fault| fault.name());
+    let of_descriptions = description::Fault::VARIANTS.iter().map(|fault| fault.name());
     assert_eq!(listed("description"), of_descriptions.collect());
     let of_profiles = leasehold_sim::Fault::VARIANTS.iter().map(|fault| fault.name());
     assert_eq!(listed("profile"), of_profiles.collect());

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use leasehold_model::description::Library;
+use strum::VariantArray;
 
 use crate::own_lock::Folder;
 use crate::workflow::safe;
@@ -71,7 +72,7 @@ fn the_page_and_the_picture_of_a_seed_have_the_steps_of_the_terminal() {
 #[test]
 #[ignore = "slow"]
 fn pictures_name_every_library() {
-    for library in Library::ALL {
+    for &library in Library::VARIANTS {
         let name = if library == Library::Custom { "a home-made lock" } else { library.name() };
         let folder = Folder::with("lock.toml", safe(library));
         folder.run("replay 0 --description lock.toml --save a.trace", 0);

@@ -8,6 +8,7 @@ use leasehold_sim::{DescribedLock, record_plan};
 use leasehold_tests::command::{Ended, command, leasehold};
 use leasehold_world::{Property, Scope, Trace, replay};
 use serde_json::Value;
+use strum::VariantArray;
 use tempfile::TempDir;
 
 const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
@@ -215,7 +216,7 @@ fn the_file_from_init_fails_with_issue_158() {
 #[test]
 #[ignore = "slow"]
 fn init_writes_a_file_for_every_command_and_replaces_none() {
-    for library in Library::ALL {
+    for &library in Library::VARIANTS {
         let code = i32::from(library != Library::Leasehold);
         let folder = Folder::with("mine.toml", "# mine");
         folder.expect(&format!("init --library {} mine.toml", library.name()), 2, "exists");

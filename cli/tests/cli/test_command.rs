@@ -9,6 +9,7 @@ use leasehold_tests::command::{Ended, command, leasehold};
 use leasehold_tests::{eventually, program_path, programs, signal};
 use quick_xml::escape::escape;
 use serde_json::json;
+use strum::{IntoEnumIterator, VariantArray};
 use tempfile::TempDir;
 
 use crate::browser::Browser;
@@ -75,10 +76,12 @@ fn a_replay_that_passes_shows_its_timeline_with_verbose() {
 #[test]
 fn the_manual_lists_every_hazard_point_and_fault() {
     let page = include_str!("../../../docs/internals/hazards.md");
-    let severity = |hazard: &Hazard| format!("{:?}", hazard.severity()).to_lowercase();
-    let hazards = Hazard::ALL.iter().map(|hazard| format!("| `{hazard}` | {} |", severity(hazard)));
-    let words =
-        Role::ALL.iter().map(|role| role.word()).chain(Fault::ALL.iter().map(|fault| fault.word()));
+    let severity = |hazard: Hazard| format!("{:?}", hazard.severity()).to_lowercase();
+    let hazards = Hazard::iter().map(|hazard| format!("| `{hazard}` | {} |", severity(hazard)));
+    let words = Role::VARIANTS
+        .iter()
+        .map(|role| role.word())
+        .chain(Fault::VARIANTS.iter().map(|fault| fault.word()));
     for row in hazards.chain(words.map(|word| format!("| `{word}` |"))) {
         assert!(page.lines().any(|line| line.starts_with(&row)), "{row}");
     }

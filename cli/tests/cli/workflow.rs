@@ -8,6 +8,7 @@ use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use serde_json::{Value, json};
+use strum::VariantArray;
 
 use crate::own_lock::Folder;
 
@@ -45,7 +46,7 @@ fn descriptions() -> impl Strategy<Value = String> {
         "properties.deny = ['acquired_after_own_release', 'renewal_after_stop']",
     ];
     let parts =
-        (select(&Library::ALL[..]), subsequence(mistakes, 0..=4), subsequence(lines, 0..=5));
+        (select(Library::VARIANTS), subsequence(mistakes, 0..=4), subsequence(lines, 0..=5));
     parts.prop_map(|(library, mistakes, lines)| {
         let text = mistakes.iter().fold(safe(library), |text, (old, new)| text.replace(old, new));
         text + &lines.join("\n")

@@ -150,7 +150,7 @@ impl FormerNames {
     where
         T: VariantArray + Copy + Into<&'static str>,
     {
-        let names = Vec::from_iter(T::VARIANTS.iter().map(|&variant| variant.into()));
+        let names: Vec<&str> = T::VARIANTS.iter().map(|&variant| variant.into()).collect();
         let index = self.find(name, |name| names.iter().position(|it| is_same_name(it, name)));
         let index =
             index.ok_or_else(|| format!("{name:?} is unknown; {}", self.advice(name, &names)))?;

@@ -4,6 +4,7 @@ use std::str::FromStr;
 
 use leasehold_failures::{LockFailure, former, is_same_name};
 use serde::Serialize;
+use strum::{IntoStaticStr, VariantArray};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -16,68 +17,98 @@ pub enum Severity {
     Note,
 }
 
-macro_rules! causes {
-    ($($cause:ident $severity:ident,)*) => {
-        /// What went wrong with a lease: the failures that a history can show. The worst come first.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-        #[serde(rename_all = "snake_case")]
-        pub enum Cause {
-            $(#[doc = concat!("[`LockFailure::", stringify!($cause), "`]")] $cause,)*
-        }
-
-        impl Cause {
-            pub const ALL: &[Cause] = &[$(Cause::$cause,)*];
-
-            /// Its entry in the catalogue of all commands.
-            pub fn failure(self) -> LockFailure {
-                match self { $(Cause::$cause => LockFailure::$cause,)* }
-            }
-
-            pub fn severity(self) -> Severity {
-                match self { $(Cause::$cause => Severity::$severity,)* }
-            }
-        }
-    };
-}
-
-causes! {
-    TakenAfterExpiry Error,
-    DeletedByAnothersRelease Error,
-    DeletedByLateCleanup Error,
-    FreedByInnerRelease Error,
-    ReleasedByFailedRenewal Error,
-    RenewsAnothersLock Error,
-    TwoPrimaries Error,
-    DeletedByThirdParty Error,
-    Overwritten Error,
-    Flushed Error,
-    RestartedEmpty Error,
-    Evicted Error,
-    ClockJumped Error,
-    GoneEarly Error,
-    ServerStalled Error,
-    ExpiresDespiteRenewals Error,
-    ExpiredNobodyHolds Error,
-    RenewalAfterOwnRelease Error,
-    NeverRecovers Warning,
-    NoWinner Warning,
-    KeyLeft Warning,
-    NoTtl Warning,
-    RenewedByWaiters Warning,
-    UnbalancedReentry Warning,
-    KeyHoldsData Warning,
-    BlockedByOlderKey Warning,
-    CrashBlocksLock Warning,
-    BlockedByOwnKey Warning,
-    ReleaseRefused Warning,
-    WriteRefused Warning,
-    AcquiredAfterOwnRelease Warning,
-    NeverReleased Warning,
-    LongHold Note,
-    Contention Note,
+/// What went wrong with a lease: the failures that a history can show. Each is the [`LockFailure`] of the same name.
+/// The worst come first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, VariantArray)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    TakenAfterExpiry,
+    DeletedByAnothersRelease,
+    DeletedByLateCleanup,
+    FreedByInnerRelease,
+    ReleasedByFailedRenewal,
+    RenewsAnothersLock,
+    TwoPrimaries,
+    DeletedByThirdParty,
+    Overwritten,
+    Flushed,
+    RestartedEmpty,
+    Evicted,
+    ClockJumped,
+    GoneEarly,
+    ServerStalled,
+    ExpiresDespiteRenewals,
+    ExpiredNobodyHolds,
+    RenewalAfterOwnRelease,
+    NeverRecovers,
+    NoWinner,
+    KeyLeft,
+    NoTtl,
+    RenewedByWaiters,
+    UnbalancedReentry,
+    KeyHoldsData,
+    BlockedByOlderKey,
+    CrashBlocksLock,
+    BlockedByOwnKey,
+    ReleaseRefused,
+    WriteRefused,
+    AcquiredAfterOwnRelease,
+    NeverReleased,
+    LongHold,
+    Contention,
 }
 
 impl Cause {
+    /// Its entry in the catalogue of all commands.
+    pub fn failure(self) -> LockFailure {
+        self.row().0
+    }
+
+    pub fn severity(self) -> Severity {
+        self.row().1
+    }
+
+    fn row(self) -> (LockFailure, Severity) {
+        use LockFailure::*;
+        use Severity::{Error, Note, Warning};
+        match self {
+            Cause::TakenAfterExpiry => (TakenAfterExpiry, Error),
+            Cause::DeletedByAnothersRelease => (DeletedByAnothersRelease, Error),
+            Cause::DeletedByLateCleanup => (DeletedByLateCleanup, Error),
+            Cause::FreedByInnerRelease => (FreedByInnerRelease, Error),
+            Cause::ReleasedByFailedRenewal => (ReleasedByFailedRenewal, Error),
+            Cause::RenewsAnothersLock => (RenewsAnothersLock, Error),
+            Cause::TwoPrimaries => (TwoPrimaries, Error),
+            Cause::DeletedByThirdParty => (DeletedByThirdParty, Error),
+            Cause::Overwritten => (Overwritten, Error),
+            Cause::Flushed => (Flushed, Error),
+            Cause::RestartedEmpty => (RestartedEmpty, Error),
+            Cause::Evicted => (Evicted, Error),
+            Cause::ClockJumped => (ClockJumped, Error),
+            Cause::GoneEarly => (GoneEarly, Error),
+            Cause::ServerStalled => (ServerStalled, Error),
+            Cause::ExpiresDespiteRenewals => (ExpiresDespiteRenewals, Error),
+            Cause::ExpiredNobodyHolds => (ExpiredNobodyHolds, Error),
+            Cause::RenewalAfterOwnRelease => (RenewalAfterOwnRelease, Error),
+            Cause::NeverRecovers => (NeverRecovers, Warning),
+            Cause::NoWinner => (NoWinner, Warning),
+            Cause::KeyLeft => (KeyLeft, Warning),
+            Cause::NoTtl => (NoTtl, Warning),
+            Cause::RenewedByWaiters => (RenewedByWaiters, Warning),
+            Cause::UnbalancedReentry => (UnbalancedReentry, Warning),
+            Cause::KeyHoldsData => (KeyHoldsData, Warning),
+            Cause::BlockedByOlderKey => (BlockedByOlderKey, Warning),
+            Cause::CrashBlocksLock => (CrashBlocksLock, Warning),
+            Cause::BlockedByOwnKey => (BlockedByOwnKey, Warning),
+            Cause::ReleaseRefused => (ReleaseRefused, Warning),
+            Cause::WriteRefused => (WriteRefused, Warning),
+            Cause::AcquiredAfterOwnRelease => (AcquiredAfterOwnRelease, Warning),
+            Cause::NeverReleased => (NeverReleased, Warning),
+            Cause::LongHold => (LongHold, Note),
+            Cause::Contention => (Contention, Note),
+        }
+    }
+
     /// The name in JSON and on the command line.
     pub fn name(self) -> &'static str {
         self.failure().id()
@@ -111,16 +142,17 @@ impl FromStr for Cause {
 
     /// Accepts the name of the failure, in any spelling.
     fn from_str(name: &str) -> Result<Cause, String> {
-        let cause = Cause::ALL.iter().copied().find(|cause| is_same_name(cause.name(), name));
+        let cause = Cause::VARIANTS.iter().copied().find(|cause| is_same_name(cause.name(), name));
         cause.ok_or_else(|| {
-            let names: Vec<&str> = Cause::ALL.iter().map(|cause| cause.name()).collect();
+            let names: Vec<&str> = Cause::VARIANTS.iter().map(|cause| cause.name()).collect();
             former::FAILURES.advice(name, &names)
         })
     }
 }
 
 /// A detail of an incident that points to the mistake.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Clue {
     /// The key stores the presented token in another encoding.
     OtherEncoding,
@@ -180,31 +212,6 @@ pub enum Clue {
 impl Clue {
     /// The name in JSON.
     pub fn name(&self) -> &'static str {
-        match self {
-            Clue::OtherEncoding => "other_encoding",
-            Clue::OtherThread => "other_thread",
-            Clue::OtherKey(..) => "other_key",
-            Clue::OtherToken => "other_token",
-            Clue::EmptyToken => "empty_token",
-            Clue::AfterDenial => "after_denial",
-            Clue::SharedToken => "shared_token",
-            Clue::StoredDeadline => "stored_deadline",
-            Clue::ShorterTtl => "shorter_ttl",
-            Clue::ScoreUnchanged => "score_unchanged",
-            Clue::Reentry => "reentry",
-            Clue::RenewalRejected => "renewal_rejected",
-            Clue::ReleasedBefore => "released_before",
-            Clue::ReleasedAfterDenial => "released_after_denial",
-            Clue::OwnWrite => "own_write",
-            Clue::OwnConnection => "own_connection",
-            Clue::WithoutNx => "without_nx",
-            Clue::Unattended => "unattended",
-            Clue::OtherKeys { .. } => "other_keys",
-            Clue::RisingTtl(..) => "rising_ttl",
-            Clue::SlowCommand(_) => "slow_command",
-            Clue::RefusedRenewals(..) => "refused_renewals",
-            Clue::SplitVote(_) => "split_vote",
-            Clue::LeftoverKey(_) => "leftover_key",
-        }
+        self.into()
     }
 }

@@ -1,72 +1,67 @@
 //! The commands that matter to locks.
 
+use std::sync::LazyLock;
+
+use strum::{IntoStaticStr, VariantArray};
+
+use crate::Map;
+
+/// The name of a command.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "UPPERCASE")]
+#[rustfmt::skip]
+pub(crate) enum Verb {
+    Eval, EvalSha, Fcall,
+    #[strum(serialize = "EVAL_RO")] EvalRo,
+    #[strum(serialize = "EVALSHA_RO")] EvalShaRo,
+    #[strum(serialize = "FCALL_RO")] FcallRo,
+    Script,
+    Set, SetNx, SetEx, PSetEx, GetSet,
+    MSet, MSetNx, MSetEx,
+    Del, Unlink, GetDel, DelEx, DelIfEq,
+    Expire, PExpire, ExpireAt, PExpireAt, Persist,
+    Get, MGet, GetRange, HGetAll, HMGet, HKeys,
+    HGet, HExists, ZScore, ZRank, SIsMember,
+    Exists, HLen, ZCard, ZCount, SCard,
+    Ttl, PTtl,
+    HSet, HMSet, HSetNx, HIncrBy, ZAdd, SAdd,
+    HDel, ZRem, SRem, ZRemRangeByScore,
+    Incr, IncrBy, Decr, DecrBy,
+    FlushAll, FlushDb, SwapDb,
+    Type, Watch, StrLen, ZRange, Keys, Echo,
+    ZRevRange, ZRangeByScore, SMembers, Time,
+    Dump, Touch, ExpireTime, PExpireTime, HVals,
+    Migrate, Restore,
+    #[strum(serialize = "RESTORE-ASKING")] RestoreAsking,
+    HSetEx, HExpire, HPExpire, HExpireAt, HPExpireAt,
+    HTtl, HPTtl, Digest,
+    Publish, SPublish, Subscribe, Unsubscribe,
+    #[default]
+    #[strum(serialize = "...")]
+    Other,
+}
+
 /// A name of up to 16 letters in upper case, as a number: that compares faster.
-const fn packed(mut word: &[u8]) -> u128 {
-    let mut number = 0;
-    while let [letter, rest @ ..] = word {
-        number = number << 8 | (*letter & !0x20) as u128;
-        word = rest;
-    }
-    number
-}
-
-macro_rules! verbs {
-    ($($verb:ident $name:literal,)*) => {
-        /// The name of a command.
-        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-        pub(crate) enum Verb {
-            $($verb,)*
-            #[default]
-            Other,
-        }
-
-        impl Verb {
-            pub(crate) fn of(word: &[u8]) -> Verb {
-                if word.len() > 16 {
-                    return Verb::Other;
-                }
-                match packed(word) {
-                    $(word if word == const { packed($name) } => Verb::$verb,)*
-                    _ => Verb::Other,
-                }
-            }
-
-            pub(crate) fn name(self) -> &'static str {
-                let name: &[u8] = match self {
-                    $(Verb::$verb => $name,)*
-                    Verb::Other => b"...",
-                };
-                std::str::from_utf8(name).unwrap_or_default()
-            }
-        }
-    };
-}
-
-verbs! {
-    Eval b"EVAL", EvalSha b"EVALSHA", Fcall b"FCALL",
-    EvalRo b"EVAL_RO", EvalShaRo b"EVALSHA_RO", FcallRo b"FCALL_RO", Script b"SCRIPT",
-    Set b"SET", SetNx b"SETNX", SetEx b"SETEX", PSetEx b"PSETEX", GetSet b"GETSET",
-    MSet b"MSET", MSetNx b"MSETNX", MSetEx b"MSETEX",
-    Del b"DEL", Unlink b"UNLINK", GetDel b"GETDEL", DelEx b"DELEX", DelIfEq b"DELIFEQ",
-    Expire b"EXPIRE", PExpire b"PEXPIRE", ExpireAt b"EXPIREAT", PExpireAt b"PEXPIREAT", Persist b"PERSIST",
-    Get b"GET", MGet b"MGET", GetRange b"GETRANGE", HGetAll b"HGETALL", HMGet b"HMGET", HKeys b"HKEYS",
-    HGet b"HGET", HExists b"HEXISTS", ZScore b"ZSCORE", ZRank b"ZRANK", SIsMember b"SISMEMBER",
-    Exists b"EXISTS", HLen b"HLEN", ZCard b"ZCARD", ZCount b"ZCOUNT", SCard b"SCARD",
-    Ttl b"TTL", PTtl b"PTTL",
-    HSet b"HSET", HMSet b"HMSET", HSetNx b"HSETNX", HIncrBy b"HINCRBY", ZAdd b"ZADD", SAdd b"SADD",
-    HDel b"HDEL", ZRem b"ZREM", SRem b"SREM", ZRemRangeByScore b"ZREMRANGEBYSCORE",
-    Incr b"INCR", IncrBy b"INCRBY", Decr b"DECR", DecrBy b"DECRBY",
-    FlushAll b"FLUSHALL", FlushDb b"FLUSHDB", SwapDb b"SWAPDB",
-    Type b"TYPE", Watch b"WATCH", StrLen b"STRLEN", ZRange b"ZRANGE", Keys b"KEYS", Echo b"ECHO",
-    ZRevRange b"ZREVRANGE", ZRangeByScore b"ZRANGEBYSCORE", SMembers b"SMEMBERS", Time b"TIME",
-    Dump b"DUMP", Touch b"TOUCH", ExpireTime b"EXPIRETIME", PExpireTime b"PEXPIRETIME", HVals b"HVALS",
-    Migrate b"MIGRATE", Restore b"RESTORE", RestoreAsking b"RESTORE-ASKING",
-    HSetEx b"HSETEX", HExpire b"HEXPIRE", HPExpire b"HPEXPIRE", HExpireAt b"HEXPIREAT", HPExpireAt b"HPEXPIREAT",
-    HTtl b"HTTL", HPTtl b"HPTTL", Digest b"DIGEST",
-    Publish b"PUBLISH", SPublish b"SPUBLISH", Subscribe b"SUBSCRIBE", Unsubscribe b"UNSUBSCRIBE",
+fn packed(word: &[u8]) -> u128 {
+    word.iter().fold(0, |number, letter| number << 8 | u128::from(letter & !0x20))
 }
 
 impl Verb {
+    /// The command with this name, in any case. Every line of a log is looked up here.
+    pub(crate) fn of(word: &[u8]) -> Verb {
+        static BY_NAME: LazyLock<Map<u128, Verb>> = LazyLock::new(|| {
+            Verb::VARIANTS.iter().map(|&verb| (packed(verb.name().as_bytes()), verb)).collect()
+        });
+        if word.len() > 16 {
+            return Verb::Other;
+        }
+        BY_NAME.get(&packed(word)).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        self.into()
+    }
+
     /// Whether its time can grow with the data, for all that we know.
     pub(crate) fn may_be_slow(self) -> bool {
         use Verb::*;

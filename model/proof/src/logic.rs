@@ -8,6 +8,8 @@
 use std::fmt::{self, Debug, Formatter};
 use std::ops::{Add, BitAnd, BitOr, Mul, Not};
 
+use strum::IntoStaticStr;
+
 /// A reading of formulas.
 pub trait Logic: Copy + Debug + Ord + 'static {
     /// A truth value. It may differ from node to node.
@@ -228,10 +230,11 @@ impl Logic for Smt {
 }
 
 /// The sort of a term in SMT-LIB.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
 pub enum Sort {
     Bool,
     /// A real number.
+    #[strum(serialize = "Real")]
     Num,
     Lease,
 }
@@ -239,11 +242,7 @@ pub enum Sort {
 impl Sort {
     /// Its name in SMT-LIB.
     pub fn name(self) -> &'static str {
-        match self {
-            Sort::Bool => "Bool",
-            Sort::Num => "Real",
-            Sort::Lease => "Lease",
-        }
+        self.into()
     }
 }
 

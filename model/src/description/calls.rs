@@ -3,6 +3,7 @@
 use leasehold_protocol::Transport;
 use leasehold_world::Settings;
 use leasehold_world::lifecycle::{Calls, OnCancel, WorkEnds};
+use strum::VariantArray;
 
 use super::fields::{Field, Result};
 use super::{Fault, Library};
@@ -145,7 +146,7 @@ fn read_error(field: &Field<'_>, calls: &mut Calls) -> Result<()> {
 }
 
 fn on_cancel(field: &Field<'_>, library: Library, faults: &[Fault]) -> Result<Option<OnCancel>> {
-    let given = field.choice(&OnCancel::ALL, OnCancel::name)?;
+    let given = field.choice(OnCancel::VARIANTS, OnCancel::name)?;
     if faults.contains(&Fault::CancelledAcquisition) {
         return Ok(given.or(library.preset().on_cancel));
     }

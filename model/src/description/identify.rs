@@ -2,6 +2,7 @@
 
 use leasehold_world::lifecycle::Calls;
 use leasehold_world::{Lifecycle, Scope};
+use strum::VariantArray;
 
 use super::Library;
 
@@ -16,7 +17,7 @@ impl Library {
             return name.parse().ok();
         }
         let calls = without_options(&scope.tasks().calls);
-        Library::ALL.into_iter().find(|library| {
+        Library::VARIANTS.iter().copied().find(|library| {
             library.preset().calls.as_ref().is_some_and(|known| without_options(known) == calls)
         })
     }

@@ -2,6 +2,7 @@
 
 use leasehold_world::Lifecycle;
 use leasehold_world::lifecycle::{Backoff, OnFailure, Operation, Tasks, WorkEnds};
+use strum::VariantArray;
 
 use super::fields::{Field, Result};
 
@@ -29,13 +30,13 @@ pub(super) fn read(table: &Field<'_>) -> Result<Tasks> {
     let default = Lifecycle::Detached.preset().unwrap_or_default();
     let renewer = table.get("renewer").list(&Operation::OF_RENEWER, Operation::name)?;
     let stop = table.get("stop").list(&Operation::OF_STOP, Operation::name)?;
-    let on_failure = table.get("on_failure").choice(&OnFailure::ALL, OnFailure::name)?;
+    let on_failure = table.get("on_failure").choice(OnFailure::VARIANTS, OnFailure::name)?;
     let tasks = Tasks {
         renewer: renewer.unwrap_or(default.renewer),
         stop: stop.unwrap_or(default.stop),
         sleep: table.get("sleep").duration()?,
         on_failure: on_failure.unwrap_or(default.on_failure),
-        on_error: table.get("on_error").choice(&OnFailure::ALL, OnFailure::name)?,
+        on_error: table.get("on_error").choice(OnFailure::VARIANTS, OnFailure::name)?,
         backoff: backoff(table)?,
         ..Tasks::default()
     };

@@ -21,10 +21,12 @@ mod usage;
 
 use leasehold_protocol::Span;
 use leasehold_world::lifecycle::{Backoff, Calls, OnFailure, Operation, WorkEnds};
-use leasehold_world::{LockFailure, Named, Property, Scope, Settings, Skew, Trace, enum_table};
+use leasehold_world::{LockFailure, Named, Property, Scope, Settings, Skew, Trace};
 
 use home_made::HomeMade;
 use preset::Work;
+use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantArray};
 
 pub use cautions::Caution;
 pub use fields::{InvalidFile, format_duration, parse_duration, read_duration};
@@ -40,28 +42,35 @@ pub use usage::Usage;
 
 pub const VERSION: u8 = 1;
 
-enum_table! {
-    /// A fault that a description can ask for. Messages can always be late or lost, and a renewer
-    /// can always stall.
-    Fault;
-
+/// A fault that a description can ask for. Messages can always be late or lost, and a renewer
+/// can always stall.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[derive(IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub enum Fault {
     /// The process of a client is paused.
-    Pause "pause";
+    Pause,
     /// A connection fails, and commands on it may still run.
-    Reset "reset";
+    Reset,
     /// The Redis client sends a command again, and the first one may still run.
-    Resend "resend";
+    Resend,
     /// A server restarts with its data.
-    Crash "crash";
+    Crash,
     /// A server restarts without its data.
-    Amnesia "amnesia";
+    Amnesia,
     /// A replica that lags takes over.
-    Failover "failover";
+    Failover,
     /// The caller abandons an acquisition that is under way.
-    CancelledAcquisition "cancelled_acquisition";
+    CancelledAcquisition,
 }
 
 impl Fault {
+    /// Its name in descriptions.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
     /// Whether a step of `trace` is this fault.
     pub fn occurs_in(self, trace: &Trace) -> bool {
         if self == Fault::CancelledAcquisition {

@@ -67,7 +67,8 @@ impl FromStr for Description {
             && !has_lifecycle(&file);
         let skew = super::clocks::read(&file.get("clocks"), !is_run_by_library, &mut settings)?;
         let lifecycle = file.get("lifecycle");
-        settings.work_ends = lifecycle.get("work_ends").choice(&WorkEnds::ALL, WorkEnds::name)?;
+        settings.work_ends =
+            lifecycle.get("work_ends").choice(WorkEnds::VARIANTS, WorkEnds::name)?;
         match &preset.calls {
             Some(calls) => other_library(&file, preset, calls, &mut settings)?,
             None => this_library(&file, &mut settings)?,
@@ -304,7 +305,7 @@ fn renewal(file: &Field<'_>, settings: &mut Settings) -> Result<()> {
 }
 
 fn faults(field: &Field<'_>, settings: &Settings) -> Result<Vec<Fault>> {
-    let mut faults = field.list(&Fault::ALL, Fault::name)?.unwrap_or_default();
+    let mut faults = field.list(Fault::VARIANTS, Fault::name)?.unwrap_or_default();
     faults.sort_unstable();
     faults.dedup();
     if faults.contains(&Fault::Resend) && settings.tasks.is_none() {

@@ -5,40 +5,61 @@ use std::sync::LazyLock;
 
 use leasehold_failures::is_same_name;
 use leasehold_protocol::Span;
+use leasehold_world::Property;
 use leasehold_world::lifecycle::{Calls, OnCancel};
-use leasehold_world::{Property, enum_table};
 use serde::Deserialize;
+use strum::{IntoStaticStr, VariantArray};
 
 use super::Fault;
 
-enum_table! {
-    /// A lock library.
-    Library, data: &'static str;
-
+/// A lock library.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Library {
     /// This library.
-    Leasehold "leasehold", include_str!("../../lifecycles/leasehold.toml");
+    Leasehold,
     /// Redlock for Go.
-    GoRedsync "go-redsync", include_str!("../../lifecycles/go-redsync.toml");
+    GoRedsync,
     /// Redlock for Node.js.
-    NodeRedlock "node-redlock", include_str!("../../lifecycles/node-redlock.toml");
+    NodeRedlock,
     /// Redlock for Rust.
-    Rslock "rslock", include_str!("../../lifecycles/rslock.toml");
+    Rslock,
     /// The lock of the Python client.
-    RedisPy "redis-py", include_str!("../../lifecycles/redis-py.toml");
+    RedisPy,
     /// A lock on one server for Go.
-    BsmRedislock "bsm-redislock", include_str!("../../lifecycles/bsm-redislock.toml");
+    BsmRedislock,
     /// The `RLock` of the Java client, with its watchdog.
-    Redisson "redisson", include_str!("../../lifecycles/redisson.toml");
+    Redisson,
     /// A home-made lock.
-    Custom "custom", include_str!("../../lifecycles/custom.toml");
+    Custom,
 }
 
 impl Library {
+    /// Its name in descriptions and options.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    /// The text of its [`Preset`].
+    fn data(self) -> &'static str {
+        match self {
+            Library::Leasehold => include_str!("../../lifecycles/leasehold.toml"),
+            Library::GoRedsync => include_str!("../../lifecycles/go-redsync.toml"),
+            Library::NodeRedlock => include_str!("../../lifecycles/node-redlock.toml"),
+            Library::Rslock => include_str!("../../lifecycles/rslock.toml"),
+            Library::RedisPy => include_str!("../../lifecycles/redis-py.toml"),
+            Library::BsmRedislock => include_str!("../../lifecycles/bsm-redislock.toml"),
+            Library::Redisson => include_str!("../../lifecycles/redisson.toml"),
+            Library::Custom => include_str!("../../lifecycles/custom.toml"),
+        }
+    }
+
     /// What the model knows about it.
     pub fn preset(self) -> &'static Preset {
         #[expect(clippy::expect_used, reason = "the files are compiled in, and tests read them")]
-        static PRESETS: LazyLock<[Preset; Library::ALL.len()]> = LazyLock::new(|| {
-            Library::ALL.map(|library| toml::from_str(library.data()).expect("a valid preset"))
+        static PRESETS: LazyLock<Vec<Preset>> = LazyLock::new(|| {
+            let texts = Library::VARIANTS.iter().map(|library| library.data());
+            texts.map(|text| toml::from_str(text).expect("a valid preset")).collect()
         });
         &PRESETS[self as usize]
     }
@@ -66,8 +87,11 @@ impl FromStr for Library {
             let mut names = library.aliases().iter().copied().chain([library.name()]);
             names.any(|known| is_same_name(known, name))
         };
-        let known = Library::ALL.into_iter().find(is_named);
-        known.ok_or_else(|| format!("use one of {}", Library::ALL.map(Library::name).join(", ")))
+        let known = Library::VARIANTS.iter().copied().find(is_named);
+        known.ok_or_else(|| {
+            let names = Vec::from_iter(Library::VARIANTS.iter().map(|library| library.name()));
+            format!("use one of {}", names.join(", "))
+        })
     }
 }
 

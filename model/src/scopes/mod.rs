@@ -11,6 +11,7 @@
 
 use leasehold_protocol::{Extend, Mutant, Span, Transport};
 use leasehold_world::{Lifecycle, Role, Scope, ScopeError, Settings};
+use strum::IntoStaticStr;
 
 mod ci;
 mod hand_over;
@@ -53,7 +54,8 @@ pub enum ModelKind {
 }
 
 /// A group of cases, printed as one table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Group {
     /// One client: conflicts between its own tasks and messages.
     Hazards,
@@ -118,26 +120,7 @@ impl Group {
 
     /// The name used on the command line, in case names and in file names.
     pub fn name(self) -> &'static str {
-        match self {
-            Group::Hazards => "hazards",
-            Group::Exclusion => "exclusion",
-            Group::Faults => "faults",
-            Group::Slips => "slips",
-            Group::Restart => "restart",
-            Group::Reset => "reset",
-            Group::Pause => "pause",
-            Group::Pooled => "pooled",
-            Group::Repair => "repair",
-            Group::Library => "library",
-            Group::Renewal => "renewal",
-            Group::Failover => "failover",
-            Group::Fencing => "fencing",
-            Group::HandOver => "handover",
-            Group::Pairs => "pairs",
-            Group::Combined => "combined",
-            Group::Sizes => "sizes",
-            Group::File => "file",
-        }
+        self.into()
     }
 
     /// What happens in its searches, in a few words.

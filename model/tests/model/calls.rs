@@ -1,13 +1,14 @@
 //! The table `calls` of a description, and fields that contradict each other.
 
 use leasehold_model::description::{Description, Library};
+use strum::VariantArray;
 
 const HOME_MADE: &str = "library = 'custom'\nttl = '8s'\noptions = { token = 'unique', \
     acquire = 'set_nx_px', renewal = 'compare', release = 'compare', cancel = 'waits' }\n";
 
 #[test]
 fn a_home_made_lock_can_have_the_calls_of_every_library() {
-    for library in Library::ALL {
+    for &library in Library::VARIANTS {
         let fields = match library {
             Library::Leasehold | Library::Custom => continue,
             Library::GoRedsync => {

@@ -6,6 +6,7 @@ use leasehold_model::description::{Description, Library, Severity, template};
 use leasehold_model::{Control, Unseen, search_case};
 use leasehold_world::{Property, Scope, Settings};
 use proptest::prelude::*;
+use strum::VariantArray;
 
 const CONTROL: Control<'_> = Control { threads: 1, progress: &|_| true, cross_check_up_to: 0 };
 const LOCK: &str = "library = 'go-redsync'\nttl = '8s'\nrenew_every = '2s'\n";
@@ -245,7 +246,7 @@ fn a_renewal_without_time_for_its_reply_gets_a_warning() {
 
 #[test]
 fn the_checker_has_the_faults_of_the_simulator() {
-    for library in Library::ALL {
+    for &library in Library::VARIANTS {
         let description: Description = template(library).parse().unwrap();
         let simulated = description.with_faults().faults;
         // Without a pool, the simulator ends a connection on which a message was lost.
@@ -269,7 +270,7 @@ fn a_timeout_longer_than_the_ttl_still_ends_a_renewal() {
 
 #[test]
 fn every_template_is_valid_with_and_without_its_optional_fields() {
-    for library in Library::ALL {
+    for &library in Library::VARIANTS {
         let text = template(library);
         assert_eq!(text.parse::<Description>().unwrap().library, library);
         let is_field = |line: &&str| line.contains(" = ") || line.starts_with('[');

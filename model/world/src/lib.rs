@@ -20,7 +20,6 @@ mod connections;
 mod described_order;
 pub mod effects;
 mod enabled;
-mod enum_table;
 mod failure;
 mod hashing;
 pub mod leasehold_client;

@@ -1,19 +1,19 @@
 //! Lifecycles: how a program renews and releases a lock, as lists of steps.
 
-use std::fmt;
 use std::str::FromStr;
 
 use leasehold_protocol::Span;
 use serde::{Deserialize, Serialize};
+use strum::{Display, IntoStaticStr, VariantArray};
 
-use crate::enum_table;
 use crate::scope::is_zero;
 
 /// The largest number of steps in one list.
 pub const MAX_OPERATIONS: usize = 8;
 
 /// How a client renews and releases a lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, IntoStaticStr, Display)]
+#[strum(serialize_all = "snake_case")]
 pub enum Lifecycle {
     /// Sets a cancel flag for the renewer and releases at once, as in go-redsync #158.
     Detached,
@@ -34,13 +34,7 @@ impl Lifecycle {
 
     /// Its name in files and on the command line.
     pub fn name(self) -> &'static str {
-        match self {
-            Lifecycle::Detached => "detached",
-            Lifecycle::Sleep => "sleep",
-            Lifecycle::DoubleCheck => "double_check",
-            Lifecycle::Joined => "joined",
-            Lifecycle::Custom => "custom",
-        }
+        self.into()
     }
 
     /// Its steps, if the name stands for any.
@@ -56,12 +50,6 @@ impl Lifecycle {
     }
 }
 
-impl fmt::Display for Lifecycle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
-    }
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it must be one of {}", Lifecycle::ALL.map(Lifecycle::name).join(", "))]
 pub struct UnknownLifecycle;
@@ -74,33 +62,40 @@ impl FromStr for Lifecycle {
     }
 }
 
-enum_table! {
-    /// A step in the program of a renewer or of a stop.
-    Operation;
-
+/// A step in the program of a renewer or of a stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[derive(IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+pub enum Operation {
     /// Skips this renewal if the cancel flag is set, and then drops the mutex.
-    CheckFlag "check_flag";
+    CheckFlag,
     /// Takes the mutex that the two tasks share.
-    TakeMutex "take_mutex";
+    TakeMutex,
     /// Drops that mutex.
-    DropMutex "drop_mutex";
+    DropMutex,
     /// Renews the lease and waits for the result.
-    Extend "extend";
+    Extend,
     /// Sets the cancel flag.
-    Cancel "cancel";
+    Cancel,
     /// Lets time pass. The cancel flag does not interrupt it.
-    Sleep "sleep";
+    Sleep,
     /// Waits until the renewer has ended.
-    Join "join";
+    Join,
     /// Releases the lock and waits for the result.
-    Release "release";
+    Release,
     /// Lets one renewal interval pass, from the end of the last turn. The cancel flag interrupts it.
-    Wait "wait";
+    Wait,
     /// Ends the renewer if the lease has expired by the client's clock.
-    CheckDeadline "check_deadline";
+    CheckDeadline,
 }
 
 impl Operation {
+    /// Its name in descriptions.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
     /// What a renewer can do.
     pub const OF_RENEWER: [Operation; 7] = [
         Self::Sleep,
@@ -121,40 +116,67 @@ impl Operation {
     }
 }
 
-enum_table! {
-    /// What follows a failed renewal.
-    OnFailure;
-
+/// What follows a failed renewal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[derive(IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub enum OnFailure {
     /// The renewer tries again at its next turn.
-    Continue "continue";
+    Continue,
     /// The renewer ends, and the work goes on.
-    Quit "quit";
+    Quit,
     /// The renewer ends, and the main task gives up its work and stops.
-    Stop "stop";
+    Stop,
 }
 
-enum_table! {
-    /// When the work under the lock ends, unless it is done before.
-    WorkEnds;
+impl OnFailure {
+    /// Its name in descriptions.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+}
 
+/// When the work under the lock ends, unless it is done before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[derive(IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub enum WorkEnds {
     /// The program watches its own clock, and counts the lease from before its request.
-    AtExpiry "at_expiry";
+    AtExpiry,
     /// When the program hears that a renewal has failed.
-    OnFailure "on_failure";
+    OnFailure,
     /// Only when it is done.
-    Never "never";
+    Never,
 }
 
-enum_table! {
-    /// What becomes of an acquisition whose caller has abandoned it.
-    OnCancel;
+impl WorkEnds {
+    /// Its name in descriptions.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+}
 
+/// What becomes of an acquisition whose caller has abandoned it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[derive(IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub enum OnCancel {
     /// The library sends a release.
-    Releases "releases";
+    Releases,
     /// A key that was stored stays until it expires.
-    LeavesKey "leaves_key";
+    LeavesKey,
     /// The acquisition goes on, and a grant starts the renewer.
-    KeepsRenewing "keeps_renewing";
+    KeepsRenewing,
+}
+
+impl OnCancel {
+    /// Its name in descriptions.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
 }
 
 /// The pause between a renewal that has ended in an error and the next one.

@@ -22,10 +22,9 @@ use crate::time::WorldTime;
 use crate::world::World;
 
 /// A property that must hold in every state.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, VariantArray,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "&str", try_from = "String")]
+#[derive(VariantArray)]
 pub enum Property {
     /// At most one client believes that it holds the lock. Assumes that nodes do not lose data, and
     /// that clocks are within the drift allowance.

@@ -25,11 +25,12 @@
 //! advance n 1 1 1 c 1 1                              each clock moves by its own amount
 //! ```
 
+use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantArray};
+
 mod text;
 
 pub use text::ParseStepError;
-
-use crate::enum_table;
 
 /// A step of the model. `I` is the type of clocks, `N` the number of nodes, `C` that of clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -162,43 +163,56 @@ impl<I, const N: usize, const C: usize> Step<I, N, C> {
     }
 }
 
-enum_table! {
-    /// A step of a task of a [`TaskClient`](crate::task_client::TaskClient).
-    TaskMove;
-
+/// A step of a task of a [`TaskClient`](crate::task_client::TaskClient).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[derive(IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub enum TaskMove {
     /// A round times out.
-    Timeout "timeout";
+    Timeout,
     /// The main task sends the releases.
-    Unlock "unlock";
+    Unlock,
     /// The renewer's timer fires.
-    WakeUp "choose";
+    #[strum(serialize = "choose")]
+    WakeUp,
     /// The renewer reads the held flag.
-    Check "check";
+    Check,
     /// The renewer sends the renewal.
-    Send "send";
+    Send,
     /// The renewer sees the cancel flag and ends.
-    Quit "quit";
+    Quit,
     /// The main task sets the cancel flag.
-    Cancel "cancel";
+    Cancel,
     /// The main task's wait for the renewer returns.
-    Join "join";
+    Join,
     /// The main task takes the mutex.
-    TakeMutex "take";
+    #[strum(serialize = "take")]
+    TakeMutex,
     /// The main task drops the mutex.
-    DropMutex "drop";
+    #[strum(serialize = "drop")]
+    DropMutex,
     /// The renewer takes the mutex.
-    RenewerTakesMutex "enter";
+    #[strum(serialize = "enter")]
+    RenewerTakesMutex,
     /// The renewer drops the mutex.
-    RenewerDropsMutex "leave";
+    #[strum(serialize = "leave")]
+    RenewerDropsMutex,
     /// The main task gives up its work after a failed renewal.
-    Abort "abort";
+    Abort,
     /// The library tries again to acquire the lock, with the same token.
-    Retry "retry";
+    Retry,
     /// The renewer compares its clock with the end of the lease.
-    CheckDeadline "clock";
+    #[strum(serialize = "clock")]
+    CheckDeadline,
 }
 
 impl TaskMove {
+    /// Its word in traces.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
     /// The steps within a turn of the renewer. It can stall before each.
     pub const OF_TURN: [TaskMove; 5] = [
         Self::Check,

@@ -16,6 +16,7 @@ use std::hash::{Hash, Hasher};
 
 use leasehold_protocol::round::bits_of;
 use leasehold_protocol::{Answer, Command, NodeSet, Round, Span, validity};
+use strum::VariantArray;
 
 use crate::action::Action;
 use crate::lifecycle::{OnFailure, Operation};
@@ -210,7 +211,7 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
     }
 
     fn tasks(&self) -> &'static [TaskMove] {
-        &TaskMove::ALL
+        TaskMove::VARIANTS
     }
 
     fn may_run(&self, scope: &Scope, now: I, renewals_left: u8, task: TaskMove) -> bool {

@@ -3,23 +3,31 @@
 use std::ffi::OsString;
 
 use serde::Serialize;
+use strum::{IntoStaticStr, VariantArray};
 
 use super::{Faults, Options, Workload};
 
 /// A lock library and its configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
+#[derive(IntoStaticStr, VariantArray)]
 pub enum Library {
+    #[strum(serialize = "leasehold")]
     Leasehold,
     /// This library without its restart guard.
+    #[strum(serialize = "leasehold, no restart guard")]
     LeaseholdUnguarded,
     /// go-redsync with go-redis, as in its issue #158.
+    #[strum(serialize = "go-redsync 4.16.0")]
     GoRedsync,
     /// go-redsync with the option `WithSetNXOnExtend`.
+    #[strum(serialize = "go-redsync 4.16.0, SetNXOnExtend")]
     GoRedsyncSetNx,
     /// The Rust crate rslock.
+    #[strum(serialize = "rslock 0.10.0")]
     Rslock,
     /// node-redlock with ioredis.
+    #[strum(serialize = "node-redlock 5.0.0-beta.2")]
     NodeRedlock,
 }
 
@@ -34,25 +42,9 @@ const ALL_TRIALS: [(Workload, Faults); 7] = [
 ];
 
 impl Library {
-    pub const ALL: [Library; 6] = [
-        Library::Leasehold,
-        Library::LeaseholdUnguarded,
-        Library::GoRedsync,
-        Library::GoRedsyncSetNx,
-        Library::Rslock,
-        Library::NodeRedlock,
-    ];
-
     /// The name and version of the library, and its configuration.
     pub fn name(self) -> &'static str {
-        match self {
-            Library::Leasehold => "leasehold",
-            Library::LeaseholdUnguarded => "leasehold, no restart guard",
-            Library::GoRedsync => "go-redsync 4.16.0",
-            Library::GoRedsyncSetNx => "go-redsync 4.16.0, SetNXOnExtend",
-            Library::Rslock => "rslock 0.10.0",
-            Library::NodeRedlock => "node-redlock 5.0.0-beta.2",
-        }
+        self.into()
     }
 
     pub fn is_leasehold(self) -> bool {

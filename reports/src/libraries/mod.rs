@@ -24,10 +24,12 @@ use leasehold_interop::Paths;
 use leasehold_test_servers::RigError;
 use leasehold_test_servers::proxy::Rule;
 use serde::Serialize;
+use strum::IntoStaticStr;
 
 /// What the programs do with their locks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "snake_case")]
 pub enum Workload {
     /// The workload of go-redsync's issue #158: eight tasks in one program, each with its own key.
     Renew,
@@ -36,17 +38,20 @@ pub enum Workload {
 }
 
 /// The faults during a trial.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "snake_case")]
 pub enum Faults {
     /// Requests take 1 to 5 ms.
     Delays,
     /// As `Delays`. In addition, 4 % of the commands are lost, lose their reply, reset their
     /// connection, or arrive after their client has disconnected.
+    #[strum(serialize = "mixed faults")]
     Mixed,
     /// As `Delays`. In addition, 0.3 % of the commands and 0.3 % of the replies are lost, together
     /// with everything that follows on their connection. The connection stays open, as when a
     /// firewall drops its state.
+    #[strum(serialize = "silent connections")]
     SilentConnections,
     /// As `Delays`. In addition, two of the three servers restart empty from time to time. Redlock
     /// alone does not guarantee exclusion then; with the restart guard it does.
@@ -116,10 +121,7 @@ pub fn compare_libraries(
 impl Workload {
     /// The name of the workload on the command line of a program.
     pub fn name(self) -> &'static str {
-        match self {
-            Workload::Renew => "renew",
-            Workload::Contend => "contend",
-        }
+        self.into()
     }
 
     /// The number of programs, and the number of tasks in each.
@@ -134,12 +136,7 @@ impl Workload {
 impl Faults {
     /// The name of the faults in reports.
     pub fn name(self) -> &'static str {
-        match self {
-            Faults::Delays => "delays",
-            Faults::Mixed => "mixed faults",
-            Faults::SilentConnections => "silent connections",
-            Faults::Restarts => "restarts",
-        }
+        self.into()
     }
 
     /// The TTL of all leases. 200 ms is the TTL of issue #158. With restarts it is longer than

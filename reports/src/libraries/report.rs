@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use leasehold_cli::{ExitStatus, Failure, Report, positive_duration, progress_bar, this_program};
 use leasehold_interop::Paths;
+use strum::VariantArray;
 
 use super::{Counts, Library, LibraryComparison, Options, Trial, Workload, compare_libraries};
 use crate::write_report;
@@ -35,7 +36,7 @@ pub(crate) fn run(args: &LibrariesArgs, folder: &Path) -> Result<ExitStatus, Fai
         paths: Paths { interop: args.interop.clone(), built: args.built.clone() },
         trial_ms: args.trial.as_millis() as u64,
         seed: SEED,
-        libraries: Library::ALL.to_vec(),
+        libraries: Library::VARIANTS.to_vec(),
         all_required: std::env::var("REQUIRE_ALL").is_ok_and(|all| all == "1"),
     };
     // Each library is built, and then has its trials.

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use leasehold_reports::libraries::{Faults, Library, Options, compare_libraries};
 use leasehold_tests::{done, lengthening, library_paths};
+use strum::VariantArray;
 
 use crate::program::program;
 
@@ -18,7 +19,7 @@ fn options(libraries: Vec<Library>, trial_ms: u64) -> Options {
 }
 
 fn other_libraries() -> Vec<Library> {
-    Library::ALL.into_iter().filter(|library| !library.is_leasehold()).collect()
+    Library::VARIANTS.iter().copied().filter(|library| !library.is_leasehold()).collect()
 }
 
 #[test]

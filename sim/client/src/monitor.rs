@@ -7,7 +7,7 @@ use std::time::Duration;
 use leasehold::testing::{Host, Nodes};
 use leasehold_failures::former;
 use leasehold_record::Recorder;
-use leasehold_world::{LockFailure, enum_table, judge_recording};
+use leasehold_world::{LockFailure, judge_recording};
 use serde::{Deserialize, Serialize};
 use strum::VariantArray;
 use tokio::time::Instant;
@@ -40,10 +40,9 @@ pub struct Predicted {
 }
 
 /// What must never happen.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, VariantArray,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "&str", try_from = "String")]
+#[derive(VariantArray)]
 pub enum ViolationKind {
     /// Two clients held a lock at the same time.
     Overlap,

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use leasehold_client_sim::{
     Fault, FaultKind, Feature, Options, Plan, ViolationKind, campaign, replay, shrink, simulate,
 };
+use strum::VariantArray;
 
 /// A plan without faults, and with one fault of a single node.
 fn plan(fault: Option<FaultKind>) -> Plan {
@@ -65,7 +66,7 @@ fn no_feature_accuses_a_client_of_what_earlier_faults_have_left() {
 #[test]
 fn a_thousand_seeds_try_every_feature() {
     let tried = BTreeSet::from_iter((0..1_000).filter_map(|seed| Plan::from_seed(seed).feature));
-    assert_eq!(Vec::from_iter(tried), Feature::ALL);
+    assert_eq!(Vec::from_iter(tried), Feature::VARIANTS);
 }
 
 #[test]

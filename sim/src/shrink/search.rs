@@ -1,6 +1,7 @@
 //! Searches for the smallest schedule, one attempt after another.
 
 use leasehold_world::Trace;
+use strum::IntoStaticStr;
 
 use super::attempt::{AttemptResult, Goal, Unit, attempt};
 use super::schedule::Schedule;
@@ -10,30 +11,28 @@ use super::{root_cause, sizes, steps, times};
 use crate::cause::Cause;
 
 /// A kind of simplification.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Pass {
     /// Remove steps.
     Steps,
     /// Remove and simplify time.
+    #[strum(serialize = "time")]
     Times,
     /// Remove clients and nodes.
+    #[strum(serialize = "clients and nodes")]
     Sizes,
     /// Simplify the settings.
     Constants,
     /// Remove several steps at once.
+    #[strum(serialize = "several steps at once")]
     Combinations,
 }
 
 impl Pass {
     /// The name shown in the progress display.
     pub fn name(self) -> &'static str {
-        match self {
-            Pass::Steps => "steps",
-            Pass::Times => "time",
-            Pass::Sizes => "clients and nodes",
-            Pass::Constants => "constants",
-            Pass::Combinations => "several steps at once",
-        }
+        self.into()
     }
 }
 

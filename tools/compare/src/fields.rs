@@ -4,6 +4,7 @@ use leasehold_model::description::format_duration;
 use leasehold_model::verdict::Status;
 use leasehold_program_tester::{Form, Hazard, Lock, Micros, Outcome, Scope, Verdict, rounded};
 use serde::Serialize;
+use strum::IntoEnumIterator;
 
 use crate::experiments::{Basis, Observation, observe};
 use crate::findings::is_predicted;
@@ -62,7 +63,7 @@ type Judged = (Standing, String);
 
 pub(crate) fn all(sides: Sides<'_>, findings: &[Finding]) -> Vec<Field> {
     let file = sides.file;
-    let rules = Hazard::ALL.iter().filter_map(|&it| Some((it, rule(it, Form::Usual, file).ok()?)));
+    let rules = Hazard::iter().filter_map(|it| Some((it, rule(it, Form::Usual, file).ok()?)));
     let rules: Vec<(Hazard, Rule)> = rules.collect();
     let mut names: Vec<&str> = file.written.iter().map(|field| field.name.as_str()).collect();
     // A default is a claim too.

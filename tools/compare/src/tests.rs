@@ -4,7 +4,7 @@ use leasehold_program_tester::{
     self as tester, Hazard, Lock, Outcome, Plan, Scope, Verdict as Seen,
 };
 use leasehold_world::Property;
-use strum::VariantArray;
+use strum::{IntoEnumIterator, VariantArray};
 
 use super::*;
 
@@ -73,8 +73,8 @@ impl Case {
         lock.interval = Some(settings.renew_every + 9_000);
         let mut tested = Results::default();
         tested.profile.locks.push(lock);
-        let clean = |hazard: &Hazard| ((*hazard, Scope::Program), outcome(Seen::Clean, ""));
-        tested.outcomes.extend(Hazard::ALL.iter().map(clean));
+        let clean = |hazard: Hazard| ((hazard, Scope::Program), outcome(Seen::Clean, ""));
+        tested.outcomes.extend(Hazard::iter().map(clean));
         Case { file, checked: Verdict::default(), tested }
     }
 
@@ -271,9 +271,9 @@ fn other_numbers_differ_and_unknown_ones_are_not_observed() {
 
 #[test]
 fn every_contradiction_has_a_field_and_check_never_rules_out_what_it_reports() {
-    for library in Library::ALL {
+    for &library in Library::VARIANTS {
         let text = template(library);
-        for &hazard in Hazard::ALL {
+        for hazard in Hazard::iter() {
             let case = Case::new(&text).finds(hazard, "steal acquire#1");
             let Ok(rule) = rules::rule(hazard, tester::Form::Usual, &case.file) else {
                 continue;
@@ -294,8 +294,8 @@ fn every_contradiction_has_a_field_and_check_never_rules_out_what_it_reports() {
 fn an_error_is_known_to_check_if_no_field_is_suspected_of_it() {
     let text = "library = 'custom'\nttl = '8s'\nlifecycle.work_ends = 'never'\n";
     let file = DescriptionFile::new(text.parse().unwrap(), text);
-    for hazard in Hazard::ALL {
-        let rule = rules::rule(*hazard, tester::Form::Usual, &file);
+    for hazard in Hazard::iter() {
+        let rule = rules::rule(hazard, tester::Form::Usual, &file);
         let has_field =
             rule.is_ok_and(|rule| !rule.confirms.is_empty() || rule.suspects != [rules::LIBRARY]);
         let listing: leasehold_model::description::Description =

@@ -15,6 +15,7 @@ use std::io::Write;
 
 use leasehold_model::description::{Description, InvalidFile, Library, template};
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 use crate::outcome::Outcome;
 
@@ -92,9 +93,9 @@ fn parse(description: &str) -> Result<Description, Error> {
 fn answer() -> Result<Reply<'static>, Error> {
     let request = std::io::read_to_string(std::io::stdin())?;
     Ok(match serde_json::from_str(&request)? {
-        Request::Libraries {} => {
-            Reply::Libraries(Library::ALL.map(|it| (it.name(), template(it))).into())
-        }
+        Request::Libraries {} => Reply::Libraries(
+            Library::VARIANTS.iter().map(|&it| (it.name(), template(it))).collect(),
+        ),
         Request::Check { description, max_states } => {
             Reply::Outcome(check::check(&parse(&description)?, max_states)?)
         }

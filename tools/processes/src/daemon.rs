@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use leasehold_program_tester::{CopyHandle, Endpoints};
+use strum::IntoStaticStr;
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 
@@ -17,7 +18,8 @@ use crate::job::Job;
 use crate::load::{self, Load};
 use crate::terminal::Terminal;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub(crate) enum Kind {
     Server,
     Worker,
@@ -26,10 +28,7 @@ pub(crate) enum Kind {
 impl Kind {
     /// The name of its log.
     pub(crate) fn name(self) -> &'static str {
-        match self {
-            Kind::Server => "server",
-            Kind::Worker => "worker",
-        }
+        self.into()
     }
 
     fn has_ended(self, end: &str) -> String {

@@ -4,22 +4,30 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
+use strum::IntoStaticStr;
+
 use crate::RigError;
 
 /// A server program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
 pub enum Program {
     /// `redis-server`, from the path in `LEASEHOLD_REDIS_SERVER` or from `PATH`.
+    #[strum(serialize = "redis-server")]
     Redis,
     /// `valkey-server`, from the path in `VALKEY_SERVER` or from `PATH`.
+    #[strum(serialize = "valkey-server")]
     Valkey,
     /// Redis 8.0, which `tests/get_servers.sh` downloads like the others below.
+    #[strum(serialize = "redis-8.0")]
     Redis8_0,
     /// Redis 8.6, with `DELEX`.
+    #[strum(serialize = "redis-8.6")]
     Redis8_6,
     /// Valkey 9.1, with `DELIFEQ`.
+    #[strum(serialize = "valkey-9.1")]
     Valkey9_1,
     /// Redis 6.2, the oldest supported version.
+    #[strum(serialize = "redis-6.2")]
     Redis6_2,
 }
 
@@ -38,14 +46,7 @@ impl Program {
 
     /// The name of the executable.
     pub fn name(self) -> &'static str {
-        match self {
-            Program::Redis => "redis-server",
-            Program::Redis6_2 => "redis-6.2",
-            Program::Redis8_0 => "redis-8.0",
-            Program::Redis8_6 => "redis-8.6",
-            Program::Valkey => "valkey-server",
-            Program::Valkey9_1 => "valkey-9.1",
-        }
+        self.into()
     }
 
     /// The command that installs the program.

@@ -20,6 +20,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use leasehold_history::monitor::Reading;
 use leasehold_history::{Cause, Options, Summary, SummaryOptions};
 use leasehold_model::description::Library;
+use strum::VariantArray;
 
 use crate::exit::{ExitStatus, Failure};
 use crate::help::OUTPUT;
@@ -55,7 +56,7 @@ pub(crate) struct DiagnoseArgs {
     description: Option<PathBuf>,
     /// The library for --description, which a log does not show [default: go-redsync]
     #[arg(long, value_name = "NAME", requires = "description",
-        value_parser = PossibleValuesParser::new(Library::ALL.map(Library::name))
+        value_parser = PossibleValuesParser::new(Library::VARIANTS.iter().copied().map(Library::name))
             .try_map(|name| name.parse::<Library>()))]
     #[arg(help_heading = OUTPUT)]
     library: Option<Library>,

@@ -8,6 +8,7 @@ use leasehold_program_tester::{
     Allowance, Disturbance, Harness, Hazard, Layout, MAX_NODES, MAX_SCHEDULED_COPIES, ProgramKind,
     Required, check_work_regex,
 };
+use strum::IntoEnumIterator;
 
 use crate::duration::positive_duration;
 use crate::help::OUTPUT;
@@ -200,7 +201,7 @@ impl Settings {
     pub(super) fn contradiction(&self) -> Option<String> {
         let harness = self.harness();
         let required =
-            Hazard::ALL.iter().filter(|hazard| self.require.contains(&Required::One(**hazard)));
+            Hazard::iter().filter(|hazard| self.require.contains(&Required::One(*hazard)));
         let mut unchecked = required.filter(|hazard| !harness.hazards().contains(hazard));
         let not_for_servers = [
             ("--for", self.service_time.is_some()),
@@ -343,7 +344,7 @@ fn parse_required(text: &str) -> Result<Required, String> {
         return Ok(Required::All);
     }
     let hazard = text.parse()?;
-    if Hazard::ALL.contains(&hazard) {
+    if Hazard::iter().any(|listed| listed == hazard) {
         Ok(Required::One(hazard))
     } else {
         Err(format!("no scenario aims at {text}; name a hazard, or all"))

@@ -6,6 +6,7 @@ use leasehold_model::description::{Description, Fault, Library};
 use leasehold_world::lifecycle::{OnFailure, Operation, WorkEnds};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
+use strum::VariantArray;
 
 /// The source of one description's values.
 struct Draw {
@@ -27,8 +28,8 @@ const FIELDS: [Field; 47] = [
         draw.steps(Operation::Extend, &[Operation::Sleep, Operation::CheckFlag])
     }),
     ("lifecycle.sleep", 50, |draw, _| draw.duration(&[1, 25, 90, 300])),
-    ("lifecycle.on_failure", 30, |draw, _| format!("{:?}", draw.pick(&OnFailure::ALL).name())),
-    ("lifecycle.work_ends", 75, |draw, _| format!("{:?}", draw.pick(&WorkEnds::ALL).name())),
+    ("lifecycle.on_failure", 30, |draw, _| format!("{:?}", draw.pick(OnFailure::VARIANTS).name())),
+    ("lifecycle.work_ends", 75, |draw, _| format!("{:?}", draw.pick(WorkEnds::VARIANTS).name())),
     ("lifecycle", 50, Draw::choice),
     ("renew_every", 70, |draw, _| draw.duration(&[5, 10, 25, 25, 33, 45, 50, 70, 95])),
     ("faults", 50, |draw, _| draw.faults()),
@@ -135,8 +136,8 @@ fn offered(library: Library, line: &str) -> Vec<String> {
 impl Draw {
     fn new(seed: u64) -> Draw {
         // Leasehold has a double share: all the others have one model of a client in common.
-        let turn = seed as usize % (Library::ALL.len() + 1);
-        let library = Library::ALL.get(turn).copied().unwrap_or(Library::Leasehold);
+        let turn = seed as usize % (Library::VARIANTS.len() + 1);
+        let library = Library::VARIANTS.get(turn).copied().unwrap_or(Library::Leasehold);
         let mut draw = Draw { rng: ChaCha8Rng::seed_from_u64(seed), library, ttl_ms: 0 };
         draw.ttl_ms = draw.pick(&[600, 700, 2_000, 8_000, 8_000, 30_000]);
         draw
@@ -191,7 +192,7 @@ impl Draw {
 
     /// Without `failover`, which the simulator refuses.
     fn faults(&mut self) -> String {
-        let faults = Fault::ALL.into_iter().filter(|it| *it != Fault::Failover);
+        let faults = Fault::VARIANTS.iter().copied().filter(|it| *it != Fault::Failover);
         format!("{:?}", faults.filter(|_| self.below(4) == 0).map(Fault::name).collect::<Vec<_>>())
     }
 
@@ -223,7 +224,7 @@ impl Draw {
 #[test]
 fn every_field_of_the_parser_is_generated() {
     let mut accepted = BTreeSet::new();
-    for library in Library::ALL {
+    for &library in Library::VARIANTS {
         for name in offered(library, "unknown = 1") {
             let inner = match name.as_str() {
                 "library" | "ttl" => Vec::new(),

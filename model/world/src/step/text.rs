@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use leasehold_protocol::Span;
+use strum::VariantArray;
 
 use super::{Step, TaskMove};
 use crate::scope::Scope;
@@ -203,7 +204,7 @@ impl<I: WorldTime, const N: usize, const C: usize> Step<I, N, C> {
                 by_clients[clients..].fill(usual);
                 Step::Advance { nodes: by_nodes, clients: by_clients }
             }
-            _ => match TaskMove::ALL.into_iter().find(|task| task.name() == verb) {
+            _ => match TaskMove::VARIANTS.iter().copied().find(|task| task.name() == verb) {
                 Some(task) => Step::Task(client(&mut words)?, task),
                 None => return Err(ParseStepError::UnknownVerb(verb.to_owned())),
             },
@@ -236,8 +237,8 @@ mod tests {
             client.clone().prop_map(Step::Pause),
             client.clone().prop_map(Step::Resume),
             client.clone().prop_map(Step::Heal),
-            (client.clone(), 0..TaskMove::ALL.len())
-                .prop_map(|(c, t)| Step::Task(c, TaskMove::ALL[t])),
+            (client.clone(), 0..TaskMove::VARIANTS.len())
+                .prop_map(|(c, t)| Step::Task(c, TaskMove::VARIANTS[t])),
             (client.clone(), node.clone(), 0u8..8).prop_map(|(client, node, index)| Step::Run {
                 client,
                 node,

@@ -16,10 +16,9 @@ use super::{Deployment, hash_tag};
 use crate::plan::Plan;
 
 /// A documented limit of Redis that can give a lock two holders, or a token that is too small.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, VariantArray,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "&str", try_from = "String")]
+#[derive(VariantArray)]
 pub enum Cause {
     /// Clients wait for no replica, and the promoted one lacked a write of the lease.
     NotReplicated,

@@ -14,7 +14,8 @@ use std::time::Duration;
 
 use leasehold::testing::rng::Rng;
 use leasehold::{Client, Guard, Lock};
-use leasehold_world::enum_table;
+use serde::{Deserialize, Serialize};
+use strum::{EnumMessage, IntoStaticStr, VariantArray};
 use tokio::time::{sleep, timeout};
 
 use crate::deployment::Deployment;
@@ -23,22 +24,29 @@ use crate::monitor::{Monitor, ViolationKind};
 use crate::plan::Plan;
 use crate::timeline::EPISODE;
 
-enum_table! {
-    /// What is tried at the end of a run.
-    Episode;
-
+/// What is tried at the end of a run. Timelines quote the line that documents a variant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[derive(EnumMessage, IntoStaticStr, VariantArray)]
+pub enum Episode {
     /// Clients try to get a free lock at the same time, while a minority of the nodes may be out.
-    Race "race";
+    #[strum(serialize = "race")]
+    Race,
     /// A lock is granted by a bare majority. Later, a minority of the nodes fails.
-    BareMajority "bare majority";
+    #[strum(serialize = "bare majority")]
+    BareMajority,
     /// An adopter reaches too few nodes, and tries again when it reaches a majority.
-    CutOffAdopter "cut-off adopter";
+    #[strum(serialize = "cut-off adopter")]
+    CutOffAdopter,
     /// A ticket is adopted while its hash slot moves, and if that fails, afterwards.
-    AdoptionInSlotMove "adoption in a slot move";
+    #[strum(serialize = "adoption in a slot move")]
+    AdoptionInSlotMove,
     /// Sentinels promote a replica that lacks a lease.
-    LossyFailover "lossy failover";
+    #[strum(serialize = "lossy failover")]
+    LossyFailover,
     /// A primary restarts without a lease.
-    LossyRestart "lossy restart";
+    #[strum(serialize = "lossy restart")]
+    LossyRestart,
 }
 
 /// The streams of random numbers for the choice of an episode and for its course.
@@ -60,6 +68,11 @@ const TIME_LIMIT: Duration = Duration::from_secs(600);
 const RECONNECT: Duration = Duration::from_millis(RECONNECT_MS);
 
 impl Episode {
+    /// What output calls it.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
     /// What `plan` lacks for this episode, if anything.
     pub(crate) fn unmet_premise(self, plan: &Plan) -> Option<&'static str> {
         let has = |wanted: fn(&Deployment) -> bool| plan.deployment.as_ref().is_some_and(wanted);
@@ -96,7 +109,7 @@ impl Episode {
     /// Chooses one of the episodes that are possible in `plan`.
     pub(crate) fn draw(plan: &Plan) -> Option<Episode> {
         let is_possible = |episode: &Episode| episode.unmet_premise(plan).is_none();
-        let possible = Vec::from_iter(Episode::ALL.into_iter().filter(is_possible));
+        let possible = Vec::from_iter(Episode::VARIANTS.iter().copied().filter(is_possible));
         (!possible.is_empty()).then(|| Rng::new(plan.seed, CHOICE_STREAM).pick(&possible))
     }
 }
@@ -125,7 +138,8 @@ pub(crate) async fn run(monitor: &Monitor, nodes: &FaultyNodes, clients: &[(usiz
     let Some(episode) = plan.episode.filter(is_possible).filter(|_| !clients.is_empty()) else {
         return;
     };
-    monitor.tell(|| (EPISODE.to_owned(), format!("{}: {}", episode.name(), episode.description())));
+    let description = episode.get_documentation().unwrap_or_default();
+    monitor.tell(|| (EPISODE.to_owned(), format!("{}: {description}", episode.name())));
     let mut stage = Stage { monitor, nodes, clients, rng: Rng::new(plan.seed, COURSE_STREAM) };
     let course = async {
         match episode {

@@ -2,6 +2,7 @@
 
 use leasehold_client_sim::{Episode, Options, Plan, Situation, Stats, simulate};
 use leasehold_sim::Statistics;
+use strum::VariantArray;
 
 const NODES: &str = r#""nodes":3"#;
 const SENTINEL: &str = r#""nodes":1,"deployment":{"topology":{"sentinels":2},"replicas":2}"#;
@@ -55,7 +56,7 @@ fn a_plan_that_lacks_a_premise_is_refused() {
 
 #[test]
 fn seeds_have_every_episode() {
-    for episode in Episode::ALL {
+    for &episode in Episode::VARIANTS {
         assert!((0..100).any(|seed| Plan::from_seed(seed).episode == Some(episode)), "{episode:?}");
     }
 }

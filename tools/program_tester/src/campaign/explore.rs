@@ -1,6 +1,8 @@
 //! `--explore` goes deeper in the table of faults, breadth first: each kind of request that has followed the last fault
 //! of a plan gets each answer.
 
+use strum::VariantArray;
+
 use super::Campaign;
 use super::follow_ups::extended;
 use super::parallel::in_parallel;
@@ -110,7 +112,7 @@ fn extensions(program: Program<'_>, scenario: &Scenario, tally: &Tally) -> Vec<S
     if server.is_none() && steps.iter().any(lasts) {
         return Vec::new();
     }
-    let answers = Answer::ALL
+    let answers = Answer::VARIANTS
         .iter()
         .filter(|answer| **answer != Answer::ErrorForGood)
         .map(|answer| answer.fault());

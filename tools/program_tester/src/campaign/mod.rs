@@ -56,6 +56,7 @@ pub use player::Player;
 use player::{AnyPlayer, ErrorKeeper};
 pub use runner::Progress;
 use runner::Runner;
+use strum::IntoEnumIterator;
 use tally::{Tally, interrupted};
 
 /// What to test, and how.
@@ -247,7 +248,7 @@ impl<'a> Campaign<'a> {
             let numbered = files.iter().enumerate();
             numbered.map(|(index, file)| (file.hazard, Scope::Plan(index))).collect()
         } else {
-            Hazard::ALL.iter().map(|hazard| (*hazard, Scope::Program)).collect()
+            Hazard::iter().map(|hazard| (hazard, Scope::Program)).collect()
         };
         let users_checks = self.options.harness.hazards();
         for &(hazard, _) in asked.iter().filter(|(hazard, _)| !users_checks.contains(hazard)) {

@@ -17,6 +17,7 @@ use expect_test::expect_file;
 use flate2::read::GzDecoder;
 use leasehold_history::words::duration;
 use serde::Deserialize;
+use strum::IntoEnumIterator;
 
 use super::Campaign;
 use super::rivals::rests_on_rival;
@@ -472,7 +473,7 @@ fn an_extra_that_has_missed_during_a_stall_is_not_dropped() {
 #[test]
 fn every_hazard_is_found_in_one_run_and_clean_in_another() {
     // The hazards that only schedules show come last. `checked` and `simulation` have those.
-    for &hazard in Hazard::ALL.iter().filter(|hazard| **hazard < Hazard::ReadBeforeLock) {
+    for hazard in Hazard::iter().filter(|hazard| *hazard < Hazard::ReadBeforeLock) {
         let is_found = TESTS.iter().any(|test| test.count_found(hazard) > 0);
         assert!(is_found || is_found_in_simulation(hazard), "{hazard} is never found");
         let is_clean = |test: &Judged| test.count_found(hazard) == 0 && test.has_clean_run(hazard);

@@ -2,6 +2,8 @@
 //!
 //! The run of any cell can find any hazard. Some cells also *aim* at hazards, which are clean only if those cells hit.
 
+use strum::VariantArray;
+
 use super::choice::Choice;
 use super::rows::Row;
 use super::scenarios::{Planner, Scenario};
@@ -21,7 +23,7 @@ impl Planner<'_> {
         for row in &rows {
             // If no row of this kind shows the work, the first must say that its hazards are not checked.
             let is_hidden = !rows.iter().any(|other| other.role == row.role && other.shows_work);
-            for answer in Answer::ALL {
+            for &answer in Answer::VARIANTS {
                 for share in [Share::All, Share::Majority, Share::Minority] {
                     self.add_cells(row, answer, share, row.is_first && is_hidden);
                 }

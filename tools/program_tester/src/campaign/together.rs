@@ -1,5 +1,7 @@
 //! Which plans to play with several copies.
 
+use strum::IntoEnumIterator;
+
 use super::Campaign;
 use super::choice::{Choice, at_work, choose, first};
 use super::scenarios::{Planner, Scenario};
@@ -135,14 +137,14 @@ impl Planner<'_> {
     /// For an opaque lock: marks each hazard as not checked that has neither a scenario nor an outcome so far. Those
     /// hazards need to know what single requests do to the lock. The user's own checks do not, and are left alone.
     pub(super) fn leave_the_rest_unchecked(&mut self) {
-        let is_left = |hazard: &&Hazard| {
+        let is_left = |hazard: &Hazard| {
             !hazard.is_users_check()
-                && !self.agenda.scenarios.iter().any(|scenario| scenario.aims_at(**hazard))
-                && self.agenda.outcomes.iter().all(|(known, _)| known != *hazard)
+                && !self.agenda.scenarios.iter().any(|scenario| scenario.aims_at(*hazard))
+                && self.agenda.outcomes.iter().all(|(known, _)| known != hazard)
         };
         let unknown = Outcome::not_checked(ONLY_COPIES, self.profile.more_evidence());
         let rest: Vec<_> =
-            Hazard::ALL.iter().filter(is_left).map(|hazard| (*hazard, unknown.clone())).collect();
+            Hazard::iter().filter(is_left).map(|hazard| (hazard, unknown.clone())).collect();
         self.agenda.outcomes.extend(rest);
     }
 }

@@ -3,18 +3,22 @@
 use std::sync::LazyLock;
 
 use regex::Regex;
+use strum::IntoStaticStr;
 
 use crate::log::Events;
 use crate::profile::HiddenOutput;
 use crate::{Log, Profile};
 
 /// A program that runs test suites.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
 pub enum TestRunner {
+    #[strum(serialize = "pytest")]
     Pytest,
+    #[strum(serialize = "unittest")]
     Unittest,
     Jest,
     Vitest,
+    #[strum(serialize = "go test")]
     Go,
     Maven,
 }
@@ -107,14 +111,7 @@ static SUMMARIES: LazyLock<Vec<(TestRunner, Regex)>> = LazyLock::new(|| {
 impl TestRunner {
     /// The runner's name, as its users write it.
     pub fn name(self) -> &'static str {
-        match self {
-            TestRunner::Pytest => "pytest",
-            TestRunner::Unittest => "unittest",
-            TestRunner::Jest => "Jest",
-            TestRunner::Vitest => "Vitest",
-            TestRunner::Go => "go test",
-            TestRunner::Maven => "Maven",
-        }
+        self.into()
     }
 
     /// How its output arrives if the environment does not reach it.

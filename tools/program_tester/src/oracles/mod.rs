@@ -205,12 +205,14 @@ impl Violation {
 
 #[cfg(test)]
 mod tests {
+    use strum::IntoEnumIterator;
+
     use super::*;
 
     #[test]
     fn each_hazard_has_one_oracle() {
-        for hazard in Hazard::ALL {
-            let oracles = ORACLES.iter().filter(|oracle| oracle.hazards().contains(hazard));
+        for hazard in Hazard::iter() {
+            let oracles = ORACLES.iter().filter(|oracle| oracle.hazards().contains(&hazard));
             assert_eq!(oracles.count(), 1, "{hazard}");
         }
     }

@@ -6,78 +6,52 @@ use std::str::FromStr;
 use leasehold_failures::{former, is_same_name};
 use leasehold_history::{Cause, LockFailure, Severity};
 use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoEnumIterator, VariantArray};
 
-macro_rules! hazards {
-    ($($hazard:ident $severity:ident,)*) => {
-        /// A way in which a program's lock fails.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-        #[serde(into = "&str", try_from = "String")]
-        pub enum Hazard {
-            $(#[doc = concat!("[`LockFailure::", stringify!($hazard), "`]")] $hazard,)*
-            /// [`LockFailure::LockOrderDeadlock`]. The schedules of the user's checks may show it, but cannot rule it out.
-            LockOrderDeadlock,
-            /// [`LockFailure::FailsAfterWaiting`]. Two copies may show it, but cannot rule out that a longer wait would.
-            FailsAfterWaiting,
-            /// What the lock history has found in an undisturbed run. No scenario aims at it.
-            Logged(Cause),
-        }
-
-        impl Hazard {
-            /// The hazards that every report lists.
-            pub const ALL: &[Hazard] = &[$(Hazard::$hazard,)*];
-
-            /// The hazard's entry in the catalogue of all commands.
-            pub fn failure(self) -> LockFailure {
-                match self {
-                    $(Hazard::$hazard => LockFailure::$hazard,)*
-                    Hazard::LockOrderDeadlock => LockFailure::LockOrderDeadlock,
-                    Hazard::FailsAfterWaiting => LockFailure::FailsAfterWaiting,
-                    Hazard::Logged(cause) => cause.failure(),
-                }
-            }
-
-            pub fn severity(self) -> Severity {
-                match self {
-                    $(Hazard::$hazard => Severity::$severity,)*
-                    Hazard::LockOrderDeadlock => Severity::Error,
-                    Hazard::FailsAfterWaiting => Severity::Warning,
-                    Hazard::Logged(cause) => cause.severity(),
-                }
-            }
-        }
-    };
-}
-
-hazards! {
-    RenewalAfterOwnRelease Error,
-    DeletedByAnothersRelease Error,
-    DeletedByLateCleanup Error,
-    RenewsAnothersLock Error,
-    WorksAfterRefusedRenewal Error,
-    WorksAfterExpiry Error,
-    WorksAfterPause Error,
-    RenewerDies Error,
-    ExpiresDespiteRenewals Error,
-    RenewalRecreatesKey Warning,
-    RenewerNeverStops Warning,
-    NoTtl Error,
-    BlockedByOwnKey Warning,
-    StartsAfterExpiry Warning,
-    NeedsScriptCache Error,
-    WorksAfterDenial Error,
-    RetriesWithoutPause Warning,
-    FailsOpen Error,
-    NeedsAllNodes Error,
-    WaitsForAllNodes Warning,
-    TwoHolders Error,
-    KeyPerInstance Warning,
-    KeyLeft Warning,
-    CrashBlocksLock Warning,
-    ReleaseFailsJob Warning,
-    NeverRecovers Warning,
-    ReadBeforeLock Warning,
-    VerifyFailed Error,
-    RanTwice Error,
+/// A way in which a program's lock fails. Each is the [`LockFailure`] of the same name.
+///
+/// [`Hazard::iter`] has those that every report lists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, EnumIter)]
+#[serde(into = "&str", try_from = "String")]
+pub enum Hazard {
+    RenewalAfterOwnRelease,
+    DeletedByAnothersRelease,
+    DeletedByLateCleanup,
+    RenewsAnothersLock,
+    WorksAfterRefusedRenewal,
+    WorksAfterExpiry,
+    WorksAfterPause,
+    RenewerDies,
+    ExpiresDespiteRenewals,
+    RenewalRecreatesKey,
+    RenewerNeverStops,
+    NoTtl,
+    BlockedByOwnKey,
+    StartsAfterExpiry,
+    NeedsScriptCache,
+    WorksAfterDenial,
+    RetriesWithoutPause,
+    FailsOpen,
+    NeedsAllNodes,
+    WaitsForAllNodes,
+    TwoHolders,
+    KeyPerInstance,
+    KeyLeft,
+    CrashBlocksLock,
+    ReleaseFailsJob,
+    NeverRecovers,
+    ReadBeforeLock,
+    VerifyFailed,
+    RanTwice,
+    /// The schedules of the user's checks may show it, but cannot rule it out.
+    #[strum(disabled)]
+    LockOrderDeadlock,
+    /// Two copies may show it, but cannot rule out that a longer wait would.
+    #[strum(disabled)]
+    FailsAfterWaiting,
+    /// What the lock history has found in an undisturbed run. No scenario aims at it.
+    #[strum(disabled)]
+    Logged(Cause),
 }
 
 const SHARED_REMEDIES: [(&[Hazard], &str); 5] = [
@@ -115,6 +89,54 @@ const SHARED_REMEDIES: [(&[Hazard], &str); 5] = [
 ];
 
 impl Hazard {
+    /// The hazard's entry in the catalogue of all commands.
+    pub fn failure(self) -> LockFailure {
+        self.row().0
+    }
+
+    pub fn severity(self) -> Severity {
+        self.row().1
+    }
+
+    fn row(self) -> (LockFailure, Severity) {
+        use LockFailure::*;
+        use Severity::{Error, Warning};
+        match self {
+            Hazard::RenewalAfterOwnRelease => (RenewalAfterOwnRelease, Error),
+            Hazard::DeletedByAnothersRelease => (DeletedByAnothersRelease, Error),
+            Hazard::DeletedByLateCleanup => (DeletedByLateCleanup, Error),
+            Hazard::RenewsAnothersLock => (RenewsAnothersLock, Error),
+            Hazard::WorksAfterRefusedRenewal => (WorksAfterRefusedRenewal, Error),
+            Hazard::WorksAfterExpiry => (WorksAfterExpiry, Error),
+            Hazard::WorksAfterPause => (WorksAfterPause, Error),
+            Hazard::RenewerDies => (RenewerDies, Error),
+            Hazard::ExpiresDespiteRenewals => (ExpiresDespiteRenewals, Error),
+            Hazard::RenewalRecreatesKey => (RenewalRecreatesKey, Warning),
+            Hazard::RenewerNeverStops => (RenewerNeverStops, Warning),
+            Hazard::NoTtl => (NoTtl, Error),
+            Hazard::BlockedByOwnKey => (BlockedByOwnKey, Warning),
+            Hazard::StartsAfterExpiry => (StartsAfterExpiry, Warning),
+            Hazard::NeedsScriptCache => (NeedsScriptCache, Error),
+            Hazard::WorksAfterDenial => (WorksAfterDenial, Error),
+            Hazard::RetriesWithoutPause => (RetriesWithoutPause, Warning),
+            Hazard::FailsOpen => (FailsOpen, Error),
+            Hazard::NeedsAllNodes => (NeedsAllNodes, Error),
+            Hazard::WaitsForAllNodes => (WaitsForAllNodes, Warning),
+            Hazard::TwoHolders => (TwoHolders, Error),
+            Hazard::KeyPerInstance => (KeyPerInstance, Warning),
+            Hazard::KeyLeft => (KeyLeft, Warning),
+            Hazard::CrashBlocksLock => (CrashBlocksLock, Warning),
+            Hazard::ReleaseFailsJob => (ReleaseFailsJob, Warning),
+            Hazard::NeverRecovers => (NeverRecovers, Warning),
+            Hazard::ReadBeforeLock => (ReadBeforeLock, Warning),
+            Hazard::VerifyFailed => (VerifyFailed, Error),
+            Hazard::RanTwice => (RanTwice, Error),
+            Hazard::LockOrderDeadlock => (LockOrderDeadlock, Error),
+            Hazard::FailsAfterWaiting => (FailsAfterWaiting, Warning),
+            Hazard::Logged(cause) => (cause.failure(), cause.severity()),
+        }
+    }
+
     /// The name in JSON, in plans and on the command line.
     pub fn name(self) -> &'static str {
         self.failure().id()
@@ -177,14 +199,14 @@ impl FromStr for Hazard {
 
     fn from_str(text: &str) -> Result<Hazard, String> {
         let is_named = |hazard: &Hazard| is_same_name(hazard.name(), text);
-        let unlisted = Cause::ALL
+        let unlisted = Cause::VARIANTS
             .iter()
             .copied()
             .map(Hazard::Logged)
             .chain([Hazard::LockOrderDeadlock, Hazard::FailsAfterWaiting]);
-        let found = Hazard::ALL.iter().copied().chain(unlisted).find(is_named);
+        let found = Hazard::iter().chain(unlisted).find(is_named);
         found.ok_or_else(|| {
-            let names: Vec<&str> = Hazard::ALL.iter().map(|known| known.name()).collect();
+            let names: Vec<&str> = Hazard::iter().map(|known| known.name()).collect();
             format!("{text:?} is not a hazard; {}", former::FAILURES.advice(text, &names))
         })
     }

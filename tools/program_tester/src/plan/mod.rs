@@ -13,6 +13,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use strum::{EnumMessage, IntoStaticStr, VariantArray};
 
 use crate::log::{Micros, SECOND};
 use crate::schedule::file::Table;
@@ -26,88 +27,133 @@ pub(crate) const SLOW_PERCENT: i64 = 60;
 /// How long [`Fault::ShortOutage`] lasts: about as long as a restart of the server.
 pub(crate) const SHORT_OUTAGE: Micros = 2 * SECOND;
 
-macro_rules! words {
-    ($(#[$doc:meta])* $type:ident $what:literal { $($variant:ident $word:literal $text:literal,)* }) => {
-        $(#[$doc])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-        pub enum $type {
-            $(#[doc = $text] $variant,)*
-        }
-
-        impl $type {
-            pub const ALL: &[$type] = &[$($type::$variant,)*];
-
-            /// The word in a plan.
-            pub fn word(self) -> &'static str {
-                match self { $($type::$variant => $word,)* }
-            }
-
-            /// The words in a timeline.
-            pub fn text(self) -> &'static str {
-                match self { $($type::$variant => $text,)* }
-            }
-
-            fn parse(word: &str) -> Result<$type, String> {
-                let found = $type::ALL.iter().find(|known| known.word().eq_ignore_ascii_case(word));
-                found.copied().ok_or_else(|| {
-                    let words: Vec<&str> = $type::ALL.iter().map(|known| known.word()).collect();
-                    format!("{word:?} is not {}; choose one of {}", $what, words.join(", "))
-                })
-            }
-        }
-    };
+/// What happens at a point.
+///
+/// Timelines quote the line that documents a variant.
+#[derive(EnumMessage, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Fault {
+    /// the key passes to a rival
+    Steal,
+    /// a rival holds the lock for a moment
+    Busy,
+    /// the server loses the key
+    Amnesia,
+    /// the server forgets its scripts
+    Scripts,
+    /// the server answers with an error
+    Refusal,
+    /// the request is lost with its connection
+    Reset,
+    /// the request runs, but its reply is lost with the connection
+    ReplyLoss,
+    /// the reply is delayed until the lease has ended
+    ReplyDelay,
+    /// the request is delayed until the release
+    Hold,
+    /// the request is delayed until the next try has succeeded
+    Late,
+    /// all requests on locks are delayed for a moment
+    Delay,
+    /// requests on locks get no answer from now on
+    Partition,
+    /// the server is down from now on
+    Down,
+    /// the program is killed
+    Kill,
+    /// the program is paused until its lease has ended
+    Pause,
+    /// the program is paused until its lease has nearly ended
+    Stall,
+    /// the program is paused until a renewal is due
+    ShortStall,
+    /// the reply is slow, but comes before the lease ends
+    SlowReply,
+    /// the server refuses all connections from now on
+    Outage,
+    /// the server refuses all connections until the lease has ended
+    Blackout,
+    /// the program gets SIGTERM, as in a deployment
+    Term,
+    /// all its requests are a little slow from now on
+    Lag,
+    /// the request is delayed until another copy has tried to get the lock
+    Linger,
+    /// the server refuses all connections for two seconds
+    ShortOutage,
+    /// the request is delayed for so long that its caller may give up
+    Overdue,
+    /// the reply is slow, but comes before the program gives up
+    JustInTime,
+    /// the request is delayed until the release, even beyond the lease
+    LongHold,
 }
 
-words! {
-    /// What happens at a point.
-    Fault "a fault" {
-        Steal "steal" "the key passes to a rival",
-        Busy "busy" "a rival holds the lock for a moment",
-        Amnesia "amnesia" "the server loses the key",
-        Scripts "scripts" "the server forgets its scripts",
-        Refusal "refusal" "the server answers with an error",
-        Reset "reset" "the request is lost with its connection",
-        ReplyLoss "reply_loss" "the request runs, but its reply is lost with the connection",
-        ReplyDelay "reply_delay" "the reply is delayed until the lease has ended",
-        Hold "hold" "the request is delayed until the release",
-        Late "late" "the request is delayed until the next try has succeeded",
-        Delay "delay" "all requests on locks are delayed for a moment",
-        Partition "partition" "requests on locks get no answer from now on",
-        Down "down" "the server is down from now on",
-        Kill "kill" "the program is killed",
-        Pause "pause" "the program is paused until its lease has ended",
-        Stall "stall" "the program is paused until its lease has nearly ended",
-        ShortStall "short_stall" "the program is paused until a renewal is due",
-        SlowReply "slow_reply" "the reply is slow, but comes before the lease ends",
-        Outage "outage" "the server refuses all connections from now on",
-        Blackout "blackout" "the server refuses all connections until the lease has ended",
-        Term "term" "the program gets SIGTERM, as in a deployment",
-        Lag "lag" "all its requests are a little slow from now on",
-        Linger "linger" "the request is delayed until another copy has tried to get the lock",
-        ShortOutage "short_outage" "the server refuses all connections for two seconds",
-        Overdue "overdue" "the request is delayed for so long that its caller may give up",
-        JustInTime "just_in_time" "the reply is slow, but comes before the program gives up",
-        LongHold "long_hold" "the request is delayed until the release, even beyond the lease",
+/// What a request does to a lock. A step of work and the start are no requests, but also points for faults.
+///
+/// Timelines quote the line that documents a variant.
+#[derive(EnumMessage, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Role {
+    /// acquisition
+    Acquire,
+    /// first TTL
+    Arm,
+    /// renewal
+    Renew,
+    /// read
+    Check,
+    /// release
+    Release,
+    /// clean-up of a failed try
+    Cleanup,
+    /// deletion by a test's fixture
+    Fixture,
+    /// request
+    Other,
+    /// step of work
+    Work,
+    /// start
+    Start,
+}
+
+/// The fault or role with this word. An error says that the word is not `what`.
+fn parse_word<T>(word: &str, what: &str) -> Result<T, String>
+where
+    T: VariantArray + Copy + Into<&'static str>,
+{
+    let words: Vec<&str> = T::VARIANTS.iter().map(|&known| known.into()).collect();
+    match words.iter().position(|known| known.eq_ignore_ascii_case(word)) {
+        Some(index) => Ok(T::VARIANTS[index]),
+        None => Err(format!("{word:?} is not {what}; choose one of {}", words.join(", "))),
     }
 }
 
-words! {
-    /// What a request does to a lock. A step of work and the start are no requests, but also points for faults.
-    Role "a point" {
-        Acquire "acquire" "acquisition",
-        Arm "arm" "first TTL",
-        Renew "renew" "renewal",
-        Check "check" "read",
-        Release "release" "release",
-        Cleanup "cleanup" "clean-up of a failed try",
-        Fixture "fixture" "deletion by a test's fixture",
-        Other "other" "request",
-        Work "work" "step of work",
-        Start "start" "start",
+impl Role {
+    /// The word in a plan.
+    pub fn word(self) -> &'static str {
+        self.into()
+    }
+
+    /// The words in a timeline.
+    pub fn text(self) -> &'static str {
+        self.get_documentation().unwrap_or_default()
     }
 }
 
 impl Fault {
+    /// The word in a plan.
+    pub fn word(self) -> &'static str {
+        self.into()
+    }
+
+    /// The words in a timeline.
+    pub fn text(self) -> &'static str {
+        self.get_documentation().unwrap_or_default()
+    }
+
     /// Whether the fault stops the program's processes for a time. These happen at a step of work.
     pub(crate) fn pauses(self) -> bool {
         matches!(self, Fault::Pause | Fault::Stall | Fault::ShortStall)
@@ -232,8 +278,8 @@ impl FromStr for Step {
         };
         let nodes: Option<Vec<usize>> = nodes.iter().map(index).collect();
         let step = Step {
-            fault: Fault::parse(fault)?,
-            role: Role::parse(role)?,
+            fault: parse_word::<Fault>(fault, "a fault")?,
+            role: parse_word::<Role>(role, "a point")?,
             number: if number.eq_ignore_ascii_case("each") { None } else { Some(positive()?) },
             nodes: 0,
             copy: copy.unwrap_or(0),

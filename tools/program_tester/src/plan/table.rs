@@ -1,28 +1,71 @@
 //! The dimensions of the table of faults: each kind of request, in each phase, gets each [`Answer`] at each [`Share`] of
 //! its servers.
 
-use leasehold_world::enum_table;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantArray};
 
 use crate::{Fault, Role};
 
-enum_table! {
-    /// What becomes of a request on a lock. `fault` is the fault that gives this answer.
-    Answer, pub(crate) fault: Fault;
-    DeniedForGood "denied for good", Fault::Steal;
-    Denied "denied once", Fault::Busy;
-    KeyMissing "key missing", Fault::Amnesia;
-    Error "error once", Fault::Refusal;
-    ErrorForGood "error for good", Fault::Refusal;
-    RequestLost "request lost", Fault::Reset;
-    ReplyLost "reply lost", Fault::ReplyLoss;
-    Slow "slow but in time", Fault::JustInTime;
-    LateReply "reply too late", Fault::ReplyDelay;
-    LateRequest "request too late", Fault::Overdue;
-    SilentForGood "silent for good", Fault::Partition;
-    ClosedForGood "closed for good", Fault::Down;
-    Refused "refused for 2s", Fault::ShortOutage;
-    RefusedForGood "refused for good", Fault::Outage;
+/// What becomes of a request on a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[derive(IntoStaticStr, VariantArray)]
+pub enum Answer {
+    #[strum(serialize = "denied for good")]
+    DeniedForGood,
+    #[strum(serialize = "denied once")]
+    Denied,
+    #[strum(serialize = "key missing")]
+    KeyMissing,
+    #[strum(serialize = "error once")]
+    Error,
+    #[strum(serialize = "error for good")]
+    ErrorForGood,
+    #[strum(serialize = "request lost")]
+    RequestLost,
+    #[strum(serialize = "reply lost")]
+    ReplyLost,
+    #[strum(serialize = "slow but in time")]
+    Slow,
+    #[strum(serialize = "reply too late")]
+    LateReply,
+    #[strum(serialize = "request too late")]
+    LateRequest,
+    #[strum(serialize = "silent for good")]
+    SilentForGood,
+    #[strum(serialize = "closed for good")]
+    ClosedForGood,
+    #[strum(serialize = "refused for 2s")]
+    Refused,
+    #[strum(serialize = "refused for good")]
+    RefusedForGood,
+}
+
+impl Answer {
+    /// What the table of faults calls it.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    /// The fault that gives this answer.
+    pub(crate) fn fault(self) -> Fault {
+        match self {
+            Answer::DeniedForGood => Fault::Steal,
+            Answer::Denied => Fault::Busy,
+            Answer::KeyMissing => Fault::Amnesia,
+            Answer::Error => Fault::Refusal,
+            Answer::ErrorForGood => Fault::Refusal,
+            Answer::RequestLost => Fault::Reset,
+            Answer::ReplyLost => Fault::ReplyLoss,
+            Answer::Slow => Fault::JustInTime,
+            Answer::LateReply => Fault::ReplyDelay,
+            Answer::LateRequest => Fault::Overdue,
+            Answer::SilentForGood => Fault::Partition,
+            Answer::ClosedForGood => Fault::Down,
+            Answer::Refused => Fault::ShortOutage,
+            Answer::RefusedForGood => Fault::Outage,
+        }
+    }
 }
 
 /// How many of a lock's servers give an answer.

@@ -3,6 +3,7 @@
 use leasehold_compare::{Basis, Learned, learn};
 use leasehold_model::description::{Description, Library};
 use leasehold_program_tester as linked;
+use strum::IntoEnumIterator;
 
 use super::Program;
 use super::caller::Caller;
@@ -292,7 +293,7 @@ fn an_error_that_no_field_states_stays_in_the_file() {
 
 #[test]
 fn a_file_can_list_every_hazard() {
-    let names = Vec::from_iter(linked::Hazard::ALL.iter().map(|hazard| hazard.name()));
+    let names = Vec::from_iter(linked::Hazard::iter().map(|hazard| hazard.name()));
     let text = format!("library = 'custom'\nttl = '8s'\nfound = {names:?}");
     assert!(text.parse::<Description>().unwrap().has_gaps());
 }

@@ -1,73 +1,87 @@
 //! Well-known mistakes of a simulated job, each with the hazard under which `test` must report it.
 
+use strum::VariantArray;
+
 use super::decisions::{
     Call, Check, Decision, ERRORS, Order, Quorum, REFUSALS, Reaction, Start, Tokens, Vote,
 };
 use super::link::{Answer, Verb};
 use crate::Hazard;
 
-macro_rules! mistakes {
-    ($($(#[$doc:meta])* $mistake:ident => $hazard:ident,)*) => {
-        /// What is wrong with a job.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub(super) enum Mistake {
-            $($(#[$doc])* $mistake,)*
-        }
-
-        impl Mistake {
-            pub(super) const ALL: &[Mistake] = &[$(Mistake::$mistake,)*];
-
-            /// The hazard under which `test` claims to find the mistake.
-            pub(super) fn hazard(self) -> Hazard {
-                match self { $(Mistake::$mistake => Hazard::$hazard,)* }
-            }
-        }
-    };
-}
-
-mistakes! {
+/// What is wrong with a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, VariantArray)]
+pub(super) enum Mistake {
     /// The work never looks at the lease.
-    NeverChecks => WorksAfterPause,
+    NeverChecks,
     /// The work looks at the lease before every fourth step.
-    ChecksBatches => WorksAfterPause,
+    ChecksBatches,
     /// The work stops at a refused renewal, but has no deadline.
-    NoDeadline => WorksAfterExpiry,
+    NoDeadline,
     /// The work has a deadline, but goes on after a refused renewal, and even moves the deadline.
-    IgnoresRefusal => WorksAfterRefusedRenewal,
+    IgnoresRefusal,
     /// The renewer ends at its first error, and the work goes on.
-    RenewerQuits => RenewerDies,
+    RenewerQuits,
     /// The release does not wait for the renewer.
-    Unjoined => RenewalAfterOwnRelease,
-    PlainDel => DeletedByAnothersRelease,
-    GetThenDel => DeletedByAnothersRelease,
-    ConstantToken => DeletedByAnothersRelease,
+    Unjoined,
+    PlainDel,
+    GetThenDel,
+    ConstantToken,
     /// All tries have one token, so the clean-up of one can delete the key of the next.
-    ReusesToken => DeletedByLateCleanup,
-    BlindExpire => RenewsAnothersLock,
-    Recreates => RenewalRecreatesKey,
-    OnlyEvalsha => NeedsScriptCache,
+    ReusesToken,
+    BlindExpire,
+    Recreates,
+    OnlyEvalsha,
     /// `SETNX` and `PEXPIRE` are two requests.
-    SeparateTtl => NoTtl,
-    NoCleanup => BlockedByOwnKey,
-    CountsFromReply => StartsAfterExpiry,
-    Spins => RetriesWithoutPause,
+    SeparateTtl,
+    NoCleanup,
+    CountsFromReply,
+    Spins,
     /// After some denials, the job works without the lock.
-    WorksAnyway => WorksAfterDenial,
+    WorksAnyway,
     /// A failed connection counts as a grant.
-    TrustsErrors => FailsOpen,
+    TrustsErrors,
     /// One server of three is enough.
-    OneSuffices => WorksAfterDenial,
-    NeedsAll => NeedsAllNodes,
-    NoTimeout => WaitsForAllNodes,
-    ReleasesFirst => TwoHolders,
+    OneSuffices,
+    NeedsAll,
+    NoTimeout,
+    ReleasesFirst,
     /// After some denials, the job overwrites the holder's key.
-    BreaksLock => TwoHolders,
-    RandomKey => KeyPerInstance,
+    BreaksLock,
+    RandomKey,
     /// The job fails unless its release is confirmed.
-    Raises => ReleaseFailsJob,
+    Raises,
 }
 
 impl Mistake {
+    /// The hazard under which `test` claims to find the mistake.
+    pub(super) fn hazard(self) -> Hazard {
+        match self {
+            Mistake::NeverChecks | Mistake::ChecksBatches => Hazard::WorksAfterPause,
+            Mistake::NoDeadline => Hazard::WorksAfterExpiry,
+            Mistake::IgnoresRefusal => Hazard::WorksAfterRefusedRenewal,
+            Mistake::RenewerQuits => Hazard::RenewerDies,
+            Mistake::Unjoined => Hazard::RenewalAfterOwnRelease,
+            Mistake::PlainDel | Mistake::GetThenDel | Mistake::ConstantToken => {
+                Hazard::DeletedByAnothersRelease
+            }
+            Mistake::ReusesToken => Hazard::DeletedByLateCleanup,
+            Mistake::BlindExpire => Hazard::RenewsAnothersLock,
+            Mistake::Recreates => Hazard::RenewalRecreatesKey,
+            Mistake::OnlyEvalsha => Hazard::NeedsScriptCache,
+            Mistake::SeparateTtl => Hazard::NoTtl,
+            Mistake::NoCleanup => Hazard::BlockedByOwnKey,
+            Mistake::CountsFromReply => Hazard::StartsAfterExpiry,
+            Mistake::Spins => Hazard::RetriesWithoutPause,
+            Mistake::WorksAnyway | Mistake::OneSuffices => Hazard::WorksAfterDenial,
+            Mistake::TrustsErrors => Hazard::FailsOpen,
+            Mistake::NeedsAll => Hazard::NeedsAllNodes,
+            Mistake::NoTimeout => Hazard::WaitsForAllNodes,
+            Mistake::ReleasesFirst | Mistake::BreaksLock => Hazard::TwoHolders,
+            Mistake::RandomKey => Hazard::KeyPerInstance,
+            Mistake::Raises => Hazard::ReleaseFailsJob,
+        }
+    }
+
     /// The entries that the mistake changes in the job's table.
     pub(super) fn decisions(self) -> Vec<Decision> {
         use Call::{Acquire, Release, Renew};

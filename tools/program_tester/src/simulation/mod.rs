@@ -43,12 +43,14 @@ use crate::{Harness, Hazard, Log, Options, Order, Player, Progress, Task};
 use job::Job;
 use machine::Load;
 use mistakes::Mistake;
+use strum::VariantArray;
 use truth::Truth;
 use world::{Data, World};
 
 /// Whether a simulated job has a mistake with this hazard. Tests in `seeds` and `recovery` show that each is found.
 pub(crate) fn is_found_in_simulation(hazard: Hazard) -> bool {
-    hazard == Hazard::NeverRecovers || Mistake::ALL.iter().any(|mistake| mistake.hazard() == hazard)
+    hazard == Hazard::NeverRecovers
+        || Mistake::VARIANTS.iter().any(|mistake| mistake.hazard() == hazard)
 }
 
 /// A program with the commands around it.

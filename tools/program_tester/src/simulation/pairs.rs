@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use leasehold_compare::{Basis, Learned};
 use leasehold_model::description::Library;
 use leasehold_test_size::{share, sized};
+use strum::VariantArray;
 
 use super::experiments::{correct, learned};
 use super::job::Job;
@@ -119,7 +120,7 @@ fn remedies(mistakes: &[Mistake], servers: usize) -> Vec<Left> {
 #[test]
 #[ignore = "slow"]
 fn no_remedy_hides_another_mistake() {
-    let mistakes = sized(&[Mistake::SeparateTtl, Mistake::ReusesToken][..], Mistake::ALL);
+    let mistakes = sized(&[Mistake::SeparateTtl, Mistake::ReusesToken][..], Mistake::VARIANTS);
     let servers = sized(&[1][..], &[1, 3]);
     let all = Vec::from_iter(servers.iter().flat_map(|servers| remedies(mistakes, *servers)));
     let count = |wanted| all.iter().filter(|left| **left == wanted).count();

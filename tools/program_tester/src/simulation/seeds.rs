@@ -13,6 +13,7 @@ use std::sync::Mutex;
 
 use leasehold::testing::rng::Rng;
 use leasehold_test_size::{seeds, sized};
+use strum::VariantArray;
 
 use super::Program;
 use super::caller::Caller;
@@ -59,7 +60,7 @@ impl Case {
             // A stall most easily hides the mistakes that show only in a few lines, so they get more seeds.
             2..=4 => Some(Mistake::ChecksBatches),
             5 | 6 => Some(rng.pick(&[Mistake::NeverChecks, Mistake::ReleasesFirst])),
-            _ => Some(rng.pick(Mistake::ALL)),
+            _ => Some(rng.pick(Mistake::VARIANTS)),
         };
         let servers = if mistake.is_some_and(needs_majority) { 3 } else { rng.pick(&[1, 1, 3]) };
         let job = draw_job(&mut rng, mistake);
@@ -280,7 +281,7 @@ fn no_mistake_is_called_clean_and_no_correct_job_fails() {
         let has_hit = |fault: &&Fault| tested.iter().any(|seed| seed.hits.contains(fault));
         // Only saved plans have `slow_reply`.
         assert_eq!(
-            Vec::from_iter(Fault::ALL.iter().filter(|fault| !has_hit(fault))),
+            Vec::from_iter(Fault::VARIANTS.iter().filter(|fault| !has_hit(fault))),
             [&Fault::SlowReply]
         );
     }
@@ -297,7 +298,7 @@ fn verdict_when_idle(job: Job, hazard: Hazard) -> Verdict {
 #[test]
 #[ignore = "slow"]
 fn each_mistake_is_found_in_a_job_that_is_long_enough() {
-    for &mistake in Mistake::ALL {
+    for &mistake in Mistake::VARIANTS {
         let mut jobs = (0..10).map(|seed| draw_job(&mut Rng::new(seed, 0), Some(mistake)));
         let is_found = |job| verdict_when_idle(job, mistake.hazard()) == Verdict::Found;
         assert!(jobs.any(is_found), "{mistake:?} is never found");

@@ -2,6 +2,8 @@
 
 use std::sync::OnceLock;
 
+use strum::VariantArray;
+
 use super::Program;
 use super::caller::Caller;
 use super::decisions::{Call, Check, Decision, Mutant, Place, Quorum, Reaction, Start};
@@ -49,7 +51,7 @@ fn mutated(decision: Decision) -> Job {
 fn each_fault_happens_at_each_point_that_a_plan_accepts() {
     let job = Job { steps: 8, ..impatient() };
     for role in [Role::Start, Role::Acquire, Role::Work, Role::Renew, Role::Release] {
-        for &fault in Fault::ALL {
+        for &fault in Fault::VARIANTS {
             let step = Step::first(fault, role).to_string();
             if step.parse::<Step>().is_ok() {
                 assert_eq!(count(&last_run(job, 1, &[&step]), fault), 1, "{step}");
@@ -158,7 +160,7 @@ fn a_correct_redlock_is_played_in_each_cell_that_differs_from_no_fault() {
     let program = Program::of_job(Job { timeout: 300 * MS, ..correct() }, 3, Load::default());
     let table = crate::test(&program, &program.options).unwrap().table;
     // Each of its four rows has twelve further sets of servers.
-    assert_eq!(table.len(), 4 * (crate::Answer::ALL.len() * 3 + 12));
+    assert_eq!(table.len(), 4 * (crate::Answer::VARIANTS.len() * 3 + 12));
     for (cell, result) in table {
         let is_played = matches!(&result, CellResult::Played { hazards, .. } if hazards.is_empty());
         assert_eq!(

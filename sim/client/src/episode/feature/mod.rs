@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use leasehold::testing::rng::Rng;
 use leasehold::{Builder, Client, Guard, Lock};
-use leasehold_world::enum_table;
+use serde::{Deserialize, Serialize};
+use strum::{EnumMessage, VariantArray};
 use tokio::time::{sleep, timeout};
 
 use super::{Failure, RECONNECT, Stage, TIME_LIMIT, unmet_premise_of_all};
@@ -22,30 +23,31 @@ use crate::monitor::{Monitor, ViolationKind};
 use crate::plan::Plan;
 use crate::timeline::FEATURE;
 
-enum_table! {
-    /// What is tried after the episode.
-    Feature;
-
+/// What is tried after the episode. Timelines quote the line that documents a variant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[derive(EnumMessage, VariantArray)]
+pub enum Feature {
     /// Tasks of one client get a lock in their order, each right after the one before.
-    Queue "queue";
+    Queue,
     /// A client that always wants a lock leaves it to others after five seconds.
-    Turns "turns";
+    Turns,
     /// A release wakes a waiter, and nobody listens once nobody waits.
-    WakeUp "wake-up";
+    WakeUp,
     /// A key stays for its minimum hold, and no longer.
-    MinHold "minimum hold";
+    MinHold,
     /// A lease that is only renewed by hand ends when it says so.
-    Validity "validity";
+    Validity,
     /// A lease survives if all servers are out during one renewal.
-    Renewal "renewal";
+    Renewal,
     /// Errors, events and the status name the holder of a lock.
-    Holder "holder";
+    Holder,
     /// A client comes back soon after a failure, without flooding the server, and reports what has happened.
-    Reconnect "reconnect";
+    Reconnect,
     /// A new client gets past a server that is out, and refuses wrong URLs.
-    Connect "connect";
+    Connect,
     /// The rules that errors ask for give a user a lock that works.
-    Permissions "permissions";
+    Permissions,
 }
 
 /// The streams of random numbers for the choice of a feature and for its course.
@@ -98,7 +100,7 @@ impl Feature {
     /// Chooses one of the features that are possible in `plan`.
     pub(crate) fn draw(plan: &Plan) -> Option<Feature> {
         let is_possible = |feature: &Feature| feature.unmet_premise(plan).is_none();
-        let possible = Vec::from_iter(Feature::ALL.into_iter().filter(is_possible));
+        let possible = Vec::from_iter(Feature::VARIANTS.iter().copied().filter(is_possible));
         (!possible.is_empty()).then(|| Rng::new(plan.seed, CHOICE_STREAM).pick(&possible))
     }
 }
@@ -113,7 +115,9 @@ pub(crate) async fn run(monitor: &Monitor, nodes: &FaultyNodes, clients: &[(usiz
     let mut stage = Stage { monitor, nodes, clients, rng: Rng::new(plan.seed, COURSE_STREAM) };
     let course = async {
         stage.recover().await?;
-        monitor.tell(|| (FEATURE.to_owned(), feature.description().to_owned()));
+        monitor.tell(|| {
+            (FEATURE.to_owned(), feature.get_documentation().unwrap_or_default().to_owned())
+        });
         match feature {
             Feature::Queue => stage.queue().await,
             Feature::Turns => stage.turns().await,

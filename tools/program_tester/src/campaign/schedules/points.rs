@@ -182,13 +182,15 @@ impl<'a> Counts<'a> {
 
 #[cfg(test)]
 mod tests {
+    use strum::VariantArray;
+
     use crate::Role;
     use crate::log::{Call, Event, Log};
 
     fn held_in(is_service: bool, earlier: &str, latest: &str) -> String {
         let [earlier, latest] = [earlier, latest].map(|labels| {
             Log::of(labels.split(", ").map(|label| {
-                let role = Role::ALL.iter().copied().find(|role| role.word() == label);
+                let role = Role::VARIANTS.iter().copied().find(|role| role.word() == label);
                 (
                     0,
                     Event::Call(Box::new(Call {
