@@ -13,8 +13,10 @@ mod wording;
 use leasehold_failures::log::{Message, NOT_RELEASED, NOT_RENEWED, failures_in};
 use leasehold_failures::{LockFailure, former, is_same_name, letters};
 use leasehold_model::description::{Caution, Library};
+use leasehold_world::Property;
 use serde::Serialize;
 use serde_json::{Value, json};
+use strum::VariantArray;
 
 use crate::exit::{ExitStatus, Failure, print_unchanged};
 use crate::layout::wrapped;
@@ -22,9 +24,7 @@ use crate::report::Report;
 use articles::{Article, article};
 use failed_call::failed_call_in;
 pub(crate) use input::mark_words;
-use leasehold_world::Property;
 use recipes::Recipe;
-use strum::VariantArray;
 use symptoms::{NOTHING_RUNS, SYMPTOMS, Symptom};
 use wording::{is_complaint, symptom_in};
 
