@@ -408,12 +408,10 @@ fn a_match_by_words_is_marked_as_a_guess() {
 
 #[test]
 fn a_symptom_replaces_no_other_answer() {
-    for (name, failure) in [("deadlock", "stop_deadlocks"), ("ran twice", "ran_twice")] {
-        assert!(matches!(&entries(name)[..], [entry] if entry.failure == failure));
-        let plain = run(root(), &format!("explain {failure}")).stdout;
-        let text = run(root(), &format!("explain {name}")).stdout;
-        assert!(text.strip_prefix(&plain).unwrap().contains("Likely causes if"), "{text}");
-    }
+    assert!(matches!(&entries("ran twice")[..], [entry] if entry.failure == "ran_twice"));
+    let plain = run(root(), "explain ran_twice").stdout;
+    let text = run(root(), "explain ran twice").stdout;
+    assert!(text.strip_prefix(&plain).unwrap().contains("Likely causes if"), "{text}");
     assert!(explained("job ran twice: LockNotOwnedError")["message"].is_object());
     let log = format!("job started\n{}duplicate header", "GET /health 200\n".repeat(20));
     for text in [

@@ -143,7 +143,7 @@ fn answer(text: &str) -> Result<Report<Value>, Failure> {
         return Ok(report);
     }
     if let Some(failure) = failure_named(text) {
-        // A name such as "contention" is also an everyday word for a symptom with other causes.
+        // A name such as "ran twice" is also an everyday word for a symptom with other causes.
         return Ok(report_on(&[failure], symptom_in(text), |report, entries| {
             entries.iter().for_each(|entry| entry.add_to(report));
         }));
