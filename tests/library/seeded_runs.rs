@@ -130,3 +130,16 @@ fn seeds_without_one_kind_of_fault_pass_the_same_runs() {
     let coverage = count_visits(Seeds::new(0..40).without(FaultKind::Kill));
     assert_same_runs(&coverage, [40, 80, 0, 172], "537.367 s");
 }
+
+/// Version 0.1.7 printed the first of its stored pins for this mistake.
+#[test]
+fn a_stored_pin_shows_its_failure() {
+    let pins = include_str!("../../cli/tests/released/16df302e/pins.txt");
+    let pinned = || Seeds::new(0..1).broken_connections(true).pin(pins.lines().next().unwrap());
+    let panic = catch_unwind(|| transfers(pinned(), Transfer::InTwoSteps)).unwrap_err();
+    let message = panic.downcast_ref::<String>().unwrap();
+    assert!(
+        message.contains("Pin 1 failed") && message.contains("money has vanished"),
+        "{message}"
+    );
+}

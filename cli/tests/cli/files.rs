@@ -11,6 +11,7 @@ use tempfile::TempDir;
 pub(crate) const CHECK_EXPECTED: &str = "check --scope hazards --lifecycle detached --extend touch \
     --transport fifo --expected expected.json";
 
+/// A path in `tests/released`.
 pub(crate) fn released(folder: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(folder)
 }
@@ -33,7 +34,7 @@ pub(crate) struct Files(TempDir);
 
 impl Files {
     pub(crate) fn new() -> Files {
-        Files::copy_of(&["files"])
+        Files::copy_of(&["db5fa1c"])
     }
 
     /// Has the files of these folders of `tests/released` side by side.

@@ -26,7 +26,7 @@ const WRITERS: [(&str, &str); 10] = [
 const OLD_PASS: &str = "<testsuites tests=\"25\" failures=\"0\" errors=\"0\"/>";
 
 fn files() -> Files {
-    let files = Files::copy_of(&["files", "b36f5d9"]);
+    let files = Files::copy_of(&["db5fa1c", "b36f5d9"]);
     files.write("fails.toml", "version = 1\n[test.billing]\ncommand = 'false'");
     files
 }

@@ -1,4 +1,4 @@
-//! `leasehold replay --html`.
+//! `leasehold replay --html` and `--junit`.
 
 use leasehold_world::LockFailure;
 use roxmltree::Document;
@@ -17,7 +17,7 @@ fn text(page: &Document<'_>) -> String {
 #[test]
 fn the_page_has_sentence_remedy_picture_legend_and_steps_and_loads_nothing() {
     let files = Files::new();
-    files.write("a.trace", include_str!("../first_release/stray-message.trace"));
+    files.write("a.trace", include_str!("../released/4f57b8e/stray-message.trace"));
     let (code, replayed) = files.json("replay a.trace --html a.html");
     assert_eq!(code, 1);
     let page = files.read("a.html");
@@ -50,7 +50,7 @@ fn a_seed_without_a_violation_has_a_page() {
 #[test]
 fn markup_in_a_file_name_or_a_note_stays_text() {
     let (files, name) = (Files::new(), "<script>&\".trace");
-    let trace = include_str!("../first_release/stray-message.trace");
+    let trace = include_str!("../released/4f57b8e/stray-message.trace");
     files.write(name, trace.replace("| c0", "| <script>c0"));
     assert_eq!(files.run(&format!("replay {name} --html a.html")).code, 1);
     let page = files.read("a.html");
@@ -62,4 +62,18 @@ fn markup_in_a_file_name_or_a_note_stays_text() {
 fn a_plan_has_no_page_and_says_so() {
     let ended = Files::new().run("replay plan.json --html a.html");
     assert!(ended.stderr.contains("--html is ignored"), "{ended:?}");
+}
+
+#[cfg(feature = "servers")]
+#[test]
+fn replay_and_validate_write_junit() {
+    let files = Files::copy_of(&["d8daf8d1"]);
+    for (command, failures) in [("replay", 1), ("validate", 0)] {
+        files.run(&format!("{command} traces/backoff-1.trace --junit {command}.xml"));
+        let xml = files.read(&format!("{command}.xml"));
+        let report = Document::parse(&xml).unwrap();
+        let suite = report.descendants().find(|node| node.has_tag_name("testsuite")).unwrap();
+        let read = ["name", "tests", "failures"].map(|name| suite.attribute(name).unwrap());
+        assert_eq!(read.join(", "), format!("leasehold {command}, 1, {failures}"));
+    }
 }

@@ -135,3 +135,14 @@ fn tls_files_are_used_and_errors_name_their_options() {
     expect(&url, "--tls-ca ca --tls-cert cert --tls-key other", 2, "belongs to");
     expect(&server.server.url(), "--tls-ca ca", 2, "rediss://");
 }
+
+#[test]
+fn servers_that_have_just_started_count_without_the_restart_guard() {
+    let servers = servers(3);
+    let nodes = leasehold_tests::urls(&servers).join(" --node ");
+    let line = format!("run --node {nodes} --key k --no-wait");
+    let files = crate::files::Files::new();
+    assert_ne!(files.run(&format!("{line} -- true")).code, 0);
+    let ended = files.run(&format!("{line} --no-restart-guard -- echo ran"));
+    assert_eq!((ended.code, ended.stdout.as_str()), (0, "ran\n"), "{ended:?}");
+}

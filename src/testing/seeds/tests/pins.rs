@@ -5,23 +5,11 @@ use proptest::prelude::*;
 use super::super::pin::Pin;
 use super::*;
 
-/// Every fault and field of version 1. Users have such texts in their tests, so never change these.
-const VERSION_1: [&str; 5] = [
-    "v1 seed 18446744073709551615",
-    "v1 seed 0; hold request, at DEL lock:*, last, until granted + 10 ms; \
-     hold reply, at SET a%2Cb%3B%22%C3%A4%20, then GET c, same process, skip 2, until next request + 1 ms",
-    "v1 seed 3; break before request, at GET a, last; break before reply, at GET a, last, other process; \
-     cut off, at acquire key, then release key, after 7 ms, process 1, on 0 2 data, until expiry - 2 ms; \
-     pause, at renew key, last, until expiry + 3 ms",
-    "v1 seed 4; client drift -4900 ppm, process 0; node drift 100 ppm, at GET a, last, on 1, for 9 ms; \
-     delay up to 20 ms, at GET a, last, on data, for 50 ms; isolate, at GET a, last, on 0, for 5 ms",
-    "v1 seed 5; kill, at GET a, last, for 1 ms; restart, at GET a, last, on 0, for 2 ms; \
-     restart without data, at GET a, last, on 1, for 3 ms",
-];
-
+/// The pins that 0.1.7 has stored have every fault and field of version 1.
 #[test]
 fn texts_of_version_1_are_read_whole() {
-    for text in VERSION_1 {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/cli/tests/released/16df302e/pins.txt");
+    for text in std::fs::read_to_string(path).unwrap().lines() {
         assert_eq!(text.parse::<Pin>().unwrap().to_string(), text);
         let wrapped = format!(" {}\r\n", text.replace("; ", ";\n    "));
         assert_eq!(wrapped.parse::<Pin>(), text.parse());
@@ -31,7 +19,7 @@ fn texts_of_version_1_are_read_whole() {
 proptest! {
     #[test]
     fn any_key_survives_a_string_literal(name in "(?s).+", next in proptest::option::of("(?s).+")) {
-        let mut pin: Pin = VERSION_1[1].parse().unwrap();
+        let mut pin: Pin = LOSES_AN_UPDATE.parse().unwrap();
         let request = &mut pin.faults[0].at.as_mut().unwrap().request;
         (request.name, request.next) = (name.into(), next.map(Into::into));
         let text = pin.to_string();
@@ -60,7 +48,7 @@ const LOSES_AN_UPDATE: &str = "v1 seed 0; cut off, at acquire counter, then rene
 #[test]
 #[ignore = "slow"]
 fn a_pin_runs_before_the_seeds_and_counts_once_it_passes() {
-    let pinned = || seeds(1).pin(VERSION_1[0]).pin(LOSES_AN_UPDATE);
+    let pinned = || seeds(1).pin("v1 seed 18446744073709551615").pin(LOSES_AN_UPDATE);
     let report = count(Service::IgnoresLoss, pinned(), None).unwrap_err().to_string();
     assert!(
         report.starts_with("Pin 2 failed") && report.contains("an update was lost"),

@@ -12,6 +12,12 @@ for (const { release, description, trace, step } of [
   { release: "b36f5d9", description: "every-field.toml", trace: "mutex.trace", step: 17 },
   { release: "1d794d2", description: "every-field.toml", trace: "get-then-del.trace", step: 9 },
   { release: "dfb613dc", description: "clocks-jump.toml", trace: "jump.trace", step: 5 },
+  {
+    release: "16df302e",
+    description: "ticker.toml",
+    trace: "traces/ticker-works_after_expiry.trace",
+    step: 3,
+  },
 ]) {
   /** @param {string} name */
   const read = (name) => readFile(new URL(`${release}/${name}`, RELEASED), "utf8");

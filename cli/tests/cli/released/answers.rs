@@ -1,0 +1,112 @@
+//! Checks that compare today's answers with lists of what a release has answered.
+
+use std::fs;
+
+use leasehold_failures::{LockFailure, former, is_same_name};
+use leasehold_model::description::Description;
+use serde_json::{Value, json};
+
+use super::compare::assert_read;
+use super::{Stored, stored_paths};
+
+/// The contents of each stored list with this name, and the folder of its release.
+fn lists(file: &Stored<'_>, name: &str) -> Vec<(String, Value)> {
+    let mut lists = Vec::new();
+    for path in stored_paths().iter().filter(|path| path.ends_with(&format!("/{name}"))) {
+        let list = Stored { root: file.root, path };
+        lists.push((list.split().0.to_owned(), list.json()));
+    }
+    lists
+}
+
+/// Each command gives the exit code, findings and figures that the release gave.
+pub(super) fn readings(list: &Stored<'_>) {
+    for reading in list.json().as_array().unwrap() {
+        let line = reading["command"].as_str().unwrap();
+        eprintln!("  {line}");
+        let (code, output) = list.ask(line);
+        assert_eq!(reading["code"], code, "{output}");
+        assert_read(&reading["output"], &output);
+    }
+}
+
+/// A command of some [`readings`] names the file or its folder.
+pub(super) fn has_reading(file: &Stored<'_>) {
+    let mut named = Vec::new();
+    for (release, readings) in lists(file, "readings.json") {
+        for reading in readings.as_array().unwrap() {
+            for word in reading["command"].as_str().unwrap().split(' ') {
+                named
+                    .push(word.strip_prefix("../").map_or(format!("{release}/{word}"), Into::into));
+            }
+        }
+    }
+    let folder = file.path.rsplit_once('/').unwrap().0;
+    assert!(named.iter().any(|path| path == file.path || path == folder), "no reading has it");
+}
+
+/// Each description gives the model the settings that it gave in the release.
+pub(super) fn scopes_of_descriptions(list: &Stored<'_>) {
+    for (path, scope) in list.json().as_object().unwrap() {
+        eprintln!("  {path}");
+        let text = fs::read_to_string(list.root.join(path)).unwrap();
+        let description: Description = text.parse().unwrap();
+        assert_read(scope, &json!(description.with_faults()));
+    }
+}
+
+/// Whether some list of [`scopes_of_descriptions`] has the file.
+pub(super) fn has_scope(file: &Stored<'_>) -> bool {
+    lists(file, "descriptions.json").iter().any(|(_, scopes)| scopes.get(file.path).is_some())
+}
+
+/// Each name in a row, which users may have in their files, leads to the failure at its start.
+pub(super) fn failure_names(list: &Stored<'_>) {
+    for row in list.text().lines() {
+        let id = row.split(", ").next().unwrap();
+        assert!(LockFailure::named(id).is_some(), "{id}");
+        for name in row.split(", ").filter(|name| !is_same_name(name, id)) {
+            assert!(former::FAILURES.present(name).any(|present| present == id), "{name} in {row}");
+        }
+    }
+}
+
+/// Each row after the heading has a digest, and the command that gave it.
+pub(super) fn digests(list: &Stored<'_>) {
+    for row in list.text().lines().skip(1) {
+        let (digest, line) = row.split_once(' ').unwrap();
+        // The digest of the complete client covers every byte that it sends, which 0.1.7 has changed.
+        if line.contains("--client") {
+            continue;
+        }
+        // The paths in this list start at the folder of all releases.
+        let is_path = |word: &str| word.ends_with(".toml");
+        let words = line
+            .split(' ')
+            .map(|word| if is_path(word) { format!("../{word}") } else { word.into() });
+        let (_, simulated) = list.ask(&Vec::from_iter(words).join(" "));
+        assert_eq!(simulated["digest_hex"], digest, "{line}");
+    }
+}
+
+/// Each row after the heading has a digest, and the description of 0.1.1 that gave it.
+pub(super) fn digests_of_descriptions(list: &Stored<'_>) {
+    for row in list.text().lines().skip(1) {
+        let (digest, name) = row.split_once(' ').unwrap();
+        let (_, simulated) = list.ask(&format!("sim ../1d794d2/{name} --seeds 0..50"));
+        assert_eq!(simulated["digest_hex"], digest, "{name}");
+    }
+}
+
+/// The plan of one `test` in the release's project file has the same finding on a real server.
+pub(super) fn replay(list: &Stored<'_>, test: &str) {
+    let stored = &list.json()[test];
+    let (code, output) = list.ask(&format!("test {test} --quiet --replay plans/{test}.toml"));
+    assert_eq!(stored["code"], code, "{output}");
+    let mut hazards = output["hazards"].as_array().unwrap().iter();
+    let hazard = hazards.find(|hazard| hazard["name"] == stored["hazard"]["name"]);
+    assert_read(&stored["hazard"], hazard.unwrap_or_else(|| panic!("{output}")));
+    // If the plan no longer fitted, all schedules would be played, and find the race too.
+    let schedules = ["played", "lost_keys", "servers"].map(|name| &output["schedules"][name]);
+    assert_eq!(stored["schedules"], json!(schedules));
+}

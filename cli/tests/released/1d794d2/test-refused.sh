@@ -1,3 +1,0 @@
-# A program for `test` that takes no lock.
-echo "no connection"
-exit 7
