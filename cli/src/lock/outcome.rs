@@ -1,7 +1,6 @@
 //! The verdict on one file, from `check` or `sim`.
 
 use std::collections::BTreeSet;
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use leasehold_model::description::{Caution, Description, Library, Lines, Policy, Severity};
