@@ -18,7 +18,7 @@ MANUAL = [
     *sorted((ROOT / "docs").rglob("*.md")),
     ROOT / "reports/README.md",
 ]
-# These also name commands and options that are gone, or in code blocks, deprecated.
+# These also name commands and options that are gone, but not in code blocks.
 HISTORY = [ROOT / "CHANGELOG.md"]
 
 BLOCK = re.compile(r"^ *```([^\n]*)\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
@@ -89,13 +89,6 @@ def options(program: Path, command: str) -> set[str] | None:
     return {"--help-all", *(name for names in found for name in names if name)}
 
 
-def is_accepted(program: Path, command: str, option: str) -> bool:
-    """Whether a command knows an option, even if its help hides it."""
-    call = [str(program), *command.split(), option, "--help"]
-    ended = subprocess.run(call, capture_output=True, text=True, check=False)
-    return "unexpected argument" not in ended.stderr
-
-
 def command_lines(page: Path) -> Iterator[str]:
     text = read(page).replace("\\\n", " ")
     for language, block in BLOCK.findall(text):
@@ -122,9 +115,7 @@ def unknown_commands(program: Path) -> Iterator[str]:
                     continue
                 for word in words:
                     name = word.lstrip("[").rstrip("]").split("=")[0]
-                    if name in known or not re.match(r"--?[A-Za-z]", name):
-                        continue
-                    if page not in HISTORY or not is_accepted(program, command, name):
+                    if name not in known and re.match(r"--?[A-Za-z]", name):
                         yield f"{page.relative_to(ROOT)}: no option {name}: {line}"
 
 
