@@ -1,5 +1,6 @@
 //! Reads the user's files, however an editor or a shell has saved them.
 
+mod encoding;
 mod kind;
 
 use std::fs::File;
@@ -10,6 +11,7 @@ use json_comments::StripComments;
 use serde::de::DeserializeOwned;
 
 use crate::exit::Failure;
+pub(crate) use encoding::{check_encoding, decoded, is_utf16, start_of};
 pub(crate) use kind::InputKind;
 
 /// The size limit of a file, in MiB.
@@ -88,60 +90,26 @@ fn read_up_to(path: &Path, max_mib: u64) -> Result<String, Failure> {
         return Err(too_large());
     }
     let mut bytes = Vec::new();
-    if file.take(max_bytes + 1).read_to_end(&mut bytes).map_err(failed)? as u64 > max_bytes {
+    decoded(file).take(max_bytes + 1).read_to_end(&mut bytes).map_err(failed)?;
+    if bytes.len() as u64 > max_bytes {
         return Err(too_large());
     }
-    let mut text = decode(bytes)
+    check_encoding(&bytes).map_err(|reason| invalid(path, reason.to_owned()))?;
+    let text = utf8(bytes)
         .map_err(|reason| invalid(path, format!("{reason}; save the file as UTF-8 text")))?;
-    if text.starts_with('\u{feff}') {
-        text.remove(0);
-    }
     Ok(if text.contains('\r') { text.replace("\r\n", "\n").replace('\r', "\n") } else { text })
 }
 
-fn decode(bytes: Vec<u8>) -> Result<String, String> {
-    match utf16_unit(&bytes)? {
-        Some(unit) => decode_utf16(&bytes, unit),
-        None => decode_utf8(bytes),
-    }
-}
-
-/// How to read two bytes, if a file with this start is in UTF-16. Every format begins with an ASCII
-/// character, so that shows even without a byte order mark.
-pub(crate) fn utf16_unit(start: &[u8]) -> Result<Option<fn([u8; 2]) -> u16>, String> {
-    match start {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            Err("line 1: the encoding is UTF-32, but only UTF-8 and UTF-16 are read".to_owned())
-        }
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => Ok(Some(u16::from_le_bytes)),
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => Ok(Some(u16::from_be_bytes)),
-        _ => Ok(None),
-    }
-}
-
-fn decode_utf8(bytes: Vec<u8>) -> Result<String, String> {
+fn utf8(bytes: Vec<u8>) -> Result<String, String> {
     String::from_utf8(bytes).or_else(|error| {
         // The recording of a killed process may end in the middle of a character.
         if error.utf8_error().error_len().is_none() {
             return Ok(String::from_utf8_lossy(error.as_bytes()).into_owned());
         }
         let (valid, rest) = error.as_bytes().split_at(error.utf8_error().valid_up_to());
-        Err(format!("line {}: the byte {:#04x} is not valid UTF-8", line_count(valid), rest[0]))
+        let line = valid.split(|&byte| byte == b'\n').count();
+        Err(format!("line {line}: the byte {:#04x} is not valid UTF-8", rest[0]))
     })
-}
-
-fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
-    let failed = |valid: &str| format!("line {}: not valid UTF-16", line_count(valid.as_bytes()));
-    let (pairs, rest) = bytes.as_chunks();
-    let mut text = String::new();
-    for character in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        text.push(character.map_err(|_| failed(&text))?);
-    }
-    if rest.is_empty() { Ok(text) } else { Err(failed(&text)) }
-}
-
-fn line_count(text: &[u8]) -> usize {
-    text.split(|&byte| byte == b'\n').count()
 }
 
 /// Replaces comments by spaces, so that the rest keeps its line and column. A malformed comment

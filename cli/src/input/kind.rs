@@ -1,14 +1,10 @@
 //! Recognises the files that our commands read, so that one which gets its neighbour's file can name that neighbour.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
+use super::start_of;
 use crate::exit::Failure;
 use crate::layout::shell_word;
-
-/// How many bytes are read to recognise a file. This leaves room for comments at its top.
-const START: u64 = 1 << 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum InputKind {
@@ -26,13 +22,6 @@ pub(crate) enum InputKind {
     /// A recording of the library.
     Recording,
     Shard,
-}
-
-/// The beginning of a file, with only the characters that are the same in UTF-8 and UTF-16.
-fn start_of(file: &Path) -> std::io::Result<String> {
-    let mut start = Vec::new();
-    File::open(file)?.take(START).read_to_end(&mut start)?;
-    Ok(start.into_iter().filter(|byte| (1..0x80).contains(byte)).map(char::from).collect())
 }
 
 impl InputKind {

@@ -1,13 +1,9 @@
 //! The kinds of output files, and how an existing file is recognised as one of them.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
-use crate::input::InputKind;
-
-/// How many bytes are read to recognise a file. This leaves room for comments at its top.
-const START: u64 = 1 << 16;
+use crate::input::{InputKind, start_of};
 
 /// What an option writes, and thus may replace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,12 +39,8 @@ impl Kind {
         if !file.exists() {
             return Ok(true);
         }
-        let mut start = Vec::new();
-        File::open(file)?.take(START).read_to_end(&mut start)?;
-        let is_empty = start.trim_ascii().is_empty();
-        // What remains is the same in UTF-8 and UTF-16, with or without a byte order mark.
-        start.retain(|byte| (1..0x80).contains(byte));
-        Ok(self != Kind::New && (is_empty || Kind::of(&String::from_utf8_lossy(&start)) == self))
+        let start = start_of(file)?;
+        Ok(self != Kind::New && (start.trim_ascii().is_empty() || Kind::of(&start) == self))
     }
 
     /// What is wrong with a file that may not be replaced.

@@ -234,7 +234,7 @@ fn every_way_to_save_a_log_gives_the_same_result() {
     let windows = format!("\u{feff}{}", log.replace('\n', "\r\n"));
     for saved in [
         windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        log.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        windows.encode_utf16().flat_map(u16::to_be_bytes).collect(),
         windows.into_bytes(),
         log.replace('\n', "\r").into_bytes(),
         log.trim_end().into(),
@@ -269,7 +269,7 @@ fn a_pipe_gets_its_verdict_after_ctrl_c() {
 
 #[test]
 fn wrong_files_are_refused_with_a_remedy() {
-    let logs = [EXAMPLE.as_bytes(), b"BZh91", b"notes\n", b"OK\n", b"NOAUTH required\n"];
+    let logs = [EXAMPLE.as_bytes(), b"BZh91", b"notes\n", b"OK\n", b"NOAUTH required\n", b"O\0K\0"];
     let folder = Folder::with(&logs);
     for (arguments, expected) in [
         ("", "--example"),
@@ -280,6 +280,7 @@ fn wrong_files_are_refused_with_a_remedy() {
         ("2.log", "explain"),
         ("3.log", "3.log: no record"),
         ("4.log", "may run MONITOR"),
+        ("5.log", "UTF-16 without a byte order mark"),
         ("-", "stdin: no record"),
     ] {
         folder.expect(arguments, 2, &[expected]);

@@ -38,7 +38,6 @@ fn encodings_line_ends_and_comments_change_nothing() {
         for bytes in [
             utf16(&windows, u16::to_le_bytes),
             utf16(&windows, u16::to_be_bytes),
-            utf16(&text, u16::to_le_bytes),
             windows.into_bytes(),
         ] {
             files.write(name, bytes);
@@ -54,8 +53,7 @@ fn an_invalid_encoding_is_named() {
     for (name, line) in FORMATS {
         for (bytes, cause) in [
             (&b"\n# caf\xe9\n"[..], "line 2: the byte 0xe9 is not valid UTF-8"),
-            (b"\xff\xfe\n\0\0\xd8a\0", "line 2: not valid UTF-16"),
-            (b"\xff\xfea", "line 1: not valid UTF-16"),
+            (b"#\0\n\0", "UTF-16 without a byte order mark"),
             (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
         ] {
             files.write(name, bytes);

@@ -1,11 +1,12 @@
 //! The text of a log, however a shell or `logrotate` has saved it.
 
 use std::cell::Cell;
-use std::io::{self, BufRead, Cursor, ErrorKind, Read};
+use std::io::{self, Cursor, ErrorKind, Read};
 
 use flate2::read::MultiGzDecoder;
 
-const BUFFER: usize = 128 << 10;
+use crate::input::{check_encoding, decoded, is_utf16};
+
 const GZIP: &[u8] = b"\x1f\x8b";
 
 /// The first bytes of a format, and the program that unpacks it.
@@ -21,7 +22,7 @@ const COMPRESSED: [(&[u8], &str); 5] = [
 #[derive(Clone, Copy)]
 pub(super) struct Packing {
     is_gzip: bool,
-    utf16_unit: Option<fn([u8; 2]) -> u16>,
+    is_utf16: bool,
 }
 
 impl Packing {
@@ -44,13 +45,14 @@ impl Packing {
                 "it is compressed; unpack it, or run: {unpack} FILE | leasehold diagnose -"
             )));
         }
-        let utf16_unit = crate::input::utf16_unit(&start)
-            .map_err(|reason| invalid(&format!("{reason}; save the file as UTF-8 text")))?;
-        Ok(Packing { is_gzip, utf16_unit })
+        let mut text = Vec::new();
+        decoded(&start[..]).read_to_end(&mut text)?;
+        check_encoding(&text).map_err(invalid)?;
+        Ok(Packing { is_gzip, is_utf16: is_utf16(&start) })
     }
 
     pub(super) fn is_plain(self) -> bool {
-        !self.is_gzip && self.utf16_unit.is_none()
+        !self.is_gzip && !self.is_utf16
     }
 }
 
@@ -59,7 +61,7 @@ pub(super) fn invalid(reason: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, reason)
 }
 
-/// The text in UTF-8. A byte order mark stays, for the parser to skip.
+/// The text in UTF-8.
 pub(super) fn text<'a>(
     mut source: Box<dyn Read + 'a>,
     packing: Packing,
@@ -68,10 +70,7 @@ pub(super) fn text<'a>(
     if packing.is_gzip {
         source = Box::new(Gzip { decoder: MultiGzDecoder::new(source), is_cut });
     }
-    match packing.utf16_unit {
-        Some(unit) => Box::new(Utf16 { source, unit, text: Cursor::default() }),
-        None => source,
-    }
+    Box::new(decoded(source))
 }
 
 /// Gives what a file has, also if it is still being written.
@@ -92,34 +91,5 @@ impl<R: Read> Read for Gzip<'_, R> {
             }
             result => result,
         }
-    }
-}
-
-/// Reads UTF-16, which Windows PowerShell writes, as UTF-8.
-struct Utf16<'a> {
-    source: Box<dyn Read + 'a>,
-    unit: fn([u8; 2]) -> u16,
-    text: Cursor<String>,
-}
-
-impl Utf16<'_> {
-    fn units(&mut self, count: usize) -> io::Result<Vec<u16>> {
-        let mut bytes = Vec::with_capacity(2 * count);
-        (&mut self.source).take(2 * count as u64).read_to_end(&mut bytes)?;
-        Ok(bytes.as_chunks().0.iter().copied().map(self.unit).collect())
-    }
-}
-
-impl Read for Utf16<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.text.fill_buf()?.is_empty() {
-            let mut units = self.units(BUFFER)?;
-            // The first half of a surrogate pair.
-            if let Some(0xd800..0xdc00) = units.last() {
-                units.extend(self.units(1)?);
-            }
-            self.text = Cursor::new(String::from_utf16_lossy(&units));
-        }
-        self.text.read(buffer)
     }
 }

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::io::Read;
 
 use crate::exit::Failure;
+use crate::input::{check_encoding, decoded};
 
 /// The most that is read from standard input.
 const MAX_MIB: usize = 4;
@@ -39,12 +40,11 @@ pub(super) fn text(words: &[String]) -> Result<String, Failure> {
     }
     let refused = |reason| Failure::Input { path: "standard input".into(), reason };
     let mut bytes = Vec::new();
-    let mut input = std::io::stdin().take((MAX_MIB << 20) as u64 + 1);
+    let mut input = decoded(std::io::stdin()).take((MAX_MIB << 20) as u64 + 1);
     input.read_to_end(&mut bytes).map_err(|error| refused(error.to_string()))?;
     if bytes.len() > MAX_MIB << 20 {
         return Err(refused(format!("it exceeds {MAX_MIB} MiB; pass only the lines of the error")));
     }
-    // All known messages are ASCII, so this also reads them in UTF-16.
-    bytes.retain(|byte| *byte != 0);
+    check_encoding(&bytes).map_err(|reason| refused(reason.to_owned()))?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
