@@ -4,8 +4,7 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use quick_xml::Writer;
-use quick_xml::events::BytesText;
+use quick_junit::{NonSuccessKind, Report, TestCaseStatus, TestSuite};
 
 use crate::exit::{ExitStatus, Failure, print_unchanged};
 use crate::layout::printable_quote;
@@ -68,7 +67,8 @@ pub(crate) fn publishing(
     let mut cases = Vec::new();
     let status = run(&mut cases);
     let whole = whole_command(command, &status);
-    let is_explained = count(&cases, TestResult::Failed) + count(&cases, TestResult::Error) > 0;
+    let is_explained =
+        cases.iter().any(|case| matches!(case.result, TestResult::Failed | TestResult::Error));
     if cases.is_empty() || whole.result != TestResult::Passed && !is_explained {
         cases.push(whole);
     }
@@ -119,8 +119,11 @@ fn invalidate_report(command: &str, path: &Path, reason: &str) -> Result<(), Fai
 }
 
 fn write_report(command: &str, path: &Path, cases: &[TestCase]) -> Result<(), Failure> {
-    let failed = |error| Failure::Write { path: path.to_owned(), error };
-    write(path, &xml(command, cases).map_err(failed)?)
+    let xml = junit_report(command, cases).to_string().map_err(|error| Failure::Write {
+        path: path.to_owned(),
+        error: std::io::Error::other(error),
+    })?;
+    write(path, &xml)
 }
 
 fn whole_command(command: &str, status: &Result<ExitStatus, Failure>) -> TestCase {
@@ -135,10 +138,6 @@ fn whole_command(command: &str, status: &Result<ExitStatus, Failure>) -> TestCas
         _ => (command.to_owned(), None),
     };
     TestCase { suite, line, name: command.to_owned(), result, message, ..TestCase::default() }
-}
-
-fn count(cases: &[TestCase], result: TestResult) -> usize {
-    cases.iter().filter(|case| case.result == result).count()
 }
 
 fn annotation(case: &TestCase) -> Option<String> {
@@ -169,68 +168,34 @@ fn in_repository(file: &str) -> String {
     root.and_then(below).unwrap_or_else(|| file.to_owned())
 }
 
-fn xml(command: &str, cases: &[TestCase]) -> std::io::Result<String> {
-    let mut writer = Writer::new_with_indent(Vec::new(), ' ', 2);
-    group(&mut writer, "testsuites", command, cases, |writer| {
-        cases.chunk_by(|a, b| a.suite == b.suite).try_for_each(|suite| {
-            group(writer, "testsuite", &suite[0].suite, suite, |writer| {
-                suite.iter().try_for_each(|case| test_case(writer, case))
-            })
-        })
-    })?;
-    let body = String::from_utf8_lossy(writer.get_ref());
-    Ok(format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{body}\n"))
-}
-
-fn group(
-    writer: &mut Writer<Vec<u8>>,
-    element: &str,
-    name: &str,
-    cases: &[TestCase],
-    content: impl FnOnce(&mut Writer<Vec<u8>>) -> std::io::Result<()>,
-) -> std::io::Result<()> {
-    let attributes = [
-        ("name", printable_quote(name)),
-        ("tests", cases.len().to_string()),
-        ("failures", count(cases, TestResult::Failed).to_string()),
-        ("errors", count(cases, TestResult::Error).to_string()),
-        ("skipped", count(cases, TestResult::Skipped).to_string()),
-    ];
-    let attributes = attributes.iter().map(|(name, value)| (*name, value.as_str()));
-    writer
-        .create_element(element)
-        .with_attributes(attributes)
-        .write_inner_content(content)
-        .map(drop)
-}
-
-fn test_case(writer: &mut Writer<Vec<u8>>, case: &TestCase) -> std::io::Result<()> {
-    let [suite, name, message] =
-        [&case.suite, &case.name, &case.message].map(|it| printable_quote(it));
-    let element = writer
-        .create_element("testcase")
-        .with_attributes([("classname", &*suite), ("name", &*name)]);
-    if message.is_empty() && case.result == TestResult::Passed {
-        return element.write_empty().map(drop);
+fn junit_report(command: &str, cases: &[TestCase]) -> Report {
+    let mut report = Report::new(printable_quote(command));
+    for cases in cases.chunk_by(|a, b| a.suite == b.suite) {
+        let mut suite = TestSuite::new(printable_quote(&cases[0].suite));
+        suite.add_test_cases(cases.iter().map(junit_case));
+        report.add_test_suite(suite);
     }
-    let text = case
-        .details
-        .iter()
-        .fold(message.clone(), |text, line| text + "\n" + &printable_quote(line));
-    let content = |writer: &mut Writer<Vec<u8>>| {
-        let element = match case.result {
-            TestResult::Passed | TestResult::Warning => writer.create_element("system-out"),
-            TestResult::Skipped => {
-                writer.create_element("skipped").with_attribute(("message", &*message))
-            }
-            TestResult::Failed => {
-                writer.create_element("failure").with_attribute(("message", &*message))
-            }
-            TestResult::Error => {
-                writer.create_element("error").with_attribute(("message", &*message))
-            }
-        };
-        element.write_text_content(BytesText::new(&text)).map(drop)
+    report
+}
+
+fn junit_case(case: &TestCase) -> quick_junit::TestCase {
+    let message = printable_quote(&case.message);
+    let mut text = message.clone();
+    for line in &case.details {
+        text = text + "\n" + &printable_quote(line);
+    }
+    let mut status = match case.result {
+        TestResult::Passed | TestResult::Warning => TestCaseStatus::success(),
+        TestResult::Skipped => TestCaseStatus::skipped(),
+        TestResult::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
+        TestResult::Error => TestCaseStatus::non_success(NonSuccessKind::Error),
     };
-    element.write_inner_content(content).map(drop)
+    status.set_message(&message).set_description(&text);
+    let mut junit = quick_junit::TestCase::new(printable_quote(&case.name), status);
+    junit.set_classname(printable_quote(&case.suite));
+    // In JUnit, a pass has no message, so its text goes into the test's output.
+    if matches!(case.result, TestResult::Passed | TestResult::Warning) && !message.is_empty() {
+        junit.set_system_out(text);
+    }
+    junit
 }

@@ -67,7 +67,7 @@ fn a_contradiction_fails_even_if_its_hazard_is_allowed() {
     assert!(code == 1 && in_one_line(&text).contains(untrue), "{text}");
     assert!(in_one_line(&text).contains("ttl is 8s in the file"), "{text}");
     assert!(report("r.html").contains("is probably untrue"));
-    let case = r#"<testcase classname="lock.toml" name="options.release">"#;
+    let case = r#"<testcase name="options.release" classname="lock.toml">"#;
     assert!(in_one_line(&report("r.xml")).contains(&format!("{case} <failure")));
 
     let (code, text) = test(&with_reports, "steps=4");
