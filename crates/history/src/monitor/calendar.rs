@@ -2,21 +2,13 @@
 
 use super::file::File;
 use super::input::ReadError;
-use super::layout::Layout;
 use super::survey::Track;
-use super::time::{DAY, MINUTE, Origin};
-use crate::words::duration;
-
-/// Nearly all time zones differ from UTC by a multiple of this.
-const ZONE_STEP: i64 = 30 * MINUTE;
-/// The TTLs that tell the zone. Others may be whole hours, give or take an error of the client's clock.
-const TTLS: std::ops::Range<i64> = 50_000..14 * MINUTE;
+use super::time::{DAY, Origin};
 
 /// Shifts the tracks, and says what it has assumed.
 pub(super) fn align(
     files: &[File<'_>],
     tracks: &mut [Track],
-    layout: &mut Layout,
     warnings: &mut Vec<String>,
 ) -> Result<(), ReadError> {
     let first_with = |wanted: Origin| {
@@ -57,10 +49,17 @@ pub(super) fn align(
         ));
         return Ok(());
     }
+    // A command such as `SET k v PXAT t` is only understood on the server's time line.
+    if let Some((file, line)) = tracks.iter().find_map(|track| Some((track.file, track.deadline?)))
+    {
+        let reason = "the command names an absolute time, but the log lacks the date or the time zone, so its \
+                      TTL is not known; keep the times as redis-cli writes them";
+        return Err(files[file].refusal(line, reason));
+    }
     if midnight.is_some() {
         choose_days(tracks);
     }
-    choose_zone(files, tracks, layout)
+    Ok(())
 }
 
 /// Chooses the days so that all tracks together take the shortest time.
@@ -78,37 +77,4 @@ fn choose_days(tracks: &mut [Track]) {
             track.shift_by(shift(period.start, earliest));
         }
     }
-}
-
-/// A command such as `SET k v PXAT t` is only understood on the server's time line. `t` is shortly after
-/// the command, which tells the day and the zone.
-fn choose_zone(
-    files: &[File<'_>],
-    tracks: &mut [Track],
-    layout: &mut Layout,
-) -> Result<(), ReadError> {
-    let mut deadlines = Vec::new();
-    for track in tracks.iter() {
-        deadlines.extend(
-            track.deadlines.iter().map(|&(line, distance)| (&files[track.file], line, distance)),
-        );
-    }
-    deadlines.sort_by_key(|(_, _, distance)| *distance);
-    let Some(&(file, line, distance)) = deadlines.get(deadlines.len() / 2) else { return Ok(()) };
-    let ttl = distance.rem_euclid(ZONE_STEP);
-    let shift = distance - ttl;
-    let agreeing = deadlines.iter().filter(|(_, _, distance)| TTLS.contains(&(distance - shift)));
-    if 2 * agreeing.count() <= deadlines.len() {
-        let reason = "the command names an absolute time, but the log lacks the date or the time zone, so its \
-                      TTL is not known; keep the times as redis-cli writes them";
-        return Err(file.refusal(line, reason));
-    }
-    layout.notes.push(format!(
-        "the log has no time zone; it was chosen so that the absolute time at {}:{} is a TTL of {}",
-        file.name(),
-        file.real_line(line),
-        duration(ttl)
-    ));
-    tracks.iter_mut().for_each(|track| track.shift_by(shift));
-    Ok(())
 }

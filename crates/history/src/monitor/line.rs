@@ -119,10 +119,8 @@ impl Decoder {
             Some(head) => head.words.starts_with(b"\"\"") || head.words.contains(&b'\t'),
             None => true,
         };
-        let rows = DELIMITERS
-            .into_iter()
-            .filter(|_| is_row)
-            .filter_map(|delimiter| table::csv(row, delimiter));
+        let rows =
+            DELIMITERS.into_iter().filter(|_| is_row).map(|delimiter| table::csv(row, delimiter));
         of_fields(
             rows.max_by_key(Vec::len)
                 .filter(|fields| fields.len() > 1 || row.starts_with(b"\""))?,

@@ -146,7 +146,7 @@ impl Reading {
             file.input.keep();
             tracks.extend(survey::survey(file, index)?);
         }
-        calendar::align(files, &mut tracks, &mut self.layout, &mut self.warnings)?;
+        calendar::align(files, &mut tracks, &mut self.warnings)?;
         repeats::find(files, &mut tracks)?;
         for track in &mut tracks {
             arrange::undo_clock_steps(&files[track.file], track, &mut self.warnings);

@@ -22,7 +22,6 @@ const MANY_PARTS: usize = 200;
 const MAX_PARTS: usize = 1_000;
 /// So many of the last records are searched for one that comes again.
 const MAX_RECENT: usize = 4_096;
-const MAX_DEADLINES: usize = 1_000;
 
 /// The lines of a file that have the same section and label.
 #[derive(Default)]
@@ -37,9 +36,8 @@ pub(super) struct Track {
     pub(super) has_fractions: bool,
     /// A line whose time of day is hours from the last one, so that its day is a guess.
     pub(super) long_pause: Option<u64>,
-    /// For a log without time zone: the line of a command on a lock that names an absolute time, and how
-    /// far that is after the time of the line.
-    pub(super) deadlines: Vec<(u64, i64)>,
+    /// The first line that has no time zone, and whose command on a lock names an absolute time.
+    pub(super) deadline: Option<u64>,
     /// See [`Clock::shift`].
     pub(super) shift: i64,
     clock: Clock,
@@ -139,7 +137,6 @@ impl Track {
     pub(super) fn shift_by(&mut self, shift: i64) {
         self.shift += shift;
         self.parts.iter_mut().for_each(|part| part.shift_by(shift));
-        self.deadlines.iter_mut().for_each(|(_, distance)| *distance -= shift);
     }
 
     fn record(&mut self, line: &Line<'_>, number: u64, position: impl FnOnce() -> Position) {
@@ -175,8 +172,8 @@ impl Track {
         }
         self.recent.push_back(seen);
         self.note_time(stamp, -step_back, number);
-        if stamp.origin != Origin::Epoch && self.deadlines.len() < MAX_DEADLINES {
-            self.deadlines.extend(deadline(&head).map(|deadline| (number, deadline - seen.at)));
+        if stamp.origin != Origin::Epoch && self.deadline.is_none() {
+            self.deadline = deadline(&head).map(|_| number);
         }
     }
 

@@ -1,8 +1,21 @@
 //! The fields of a line that a log viewer has exported: CSV, or an object in JSON.
 
+use std::cell::RefCell;
+
+use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 use serde_json::Value;
 
+use super::record;
+use crate::request::Request;
+
 pub(super) const DELIMITERS: [u8; 3] = *b"\t;,";
+
+thread_local! {
+    /// A reader for each delimiter. Building one takes far longer than reading a line.
+    static READERS: RefCell<[(u8, Reader); 3]> = RefCell::new(
+        DELIMITERS.map(|delimiter| (delimiter, ReaderBuilder::new().delimiter(delimiter).build())),
+    );
+}
 
 /// The names of a field that has the text of the log.
 const MESSAGE: [&str; 10] =
@@ -54,9 +67,11 @@ impl Header {
     pub(super) fn of(line: &[u8]) -> Option<Header> {
         let headers = DELIMITERS.into_iter().filter_map(|delimiter| {
             let name = |field: &Field| String::from_utf8_lossy(&field.value).trim().to_lowercase();
-            let names: Vec<String> = csv(line, delimiter)?.iter().map(name).collect();
+            let names: Vec<String> = csv(line, delimiter).iter().map(name).collect();
             let is_name = |name: &String| {
-                name.len() <= 60 && !name.starts_with(|first: char| first.is_ascii_digit())
+                name.len() <= 60
+                    && !name.contains('"')
+                    && !name.starts_with(|first: char| first.is_ascii_digit())
             };
             let is_table = names.len() > 1 || MESSAGE.contains(&names[0].as_str());
             (is_table && names.iter().all(is_name)).then_some(Header { delimiter, names })
@@ -66,53 +81,64 @@ impl Header {
 
     /// The fields of a row, if it has as many as the header.
     pub(super) fn row(&self, line: &[u8]) -> Option<Vec<Field>> {
-        let mut fields = csv(line, self.delimiter).filter(|row| row.len() == self.names.len())?;
+        let mut fields = csv(line, self.delimiter);
+        if fields.len() != self.names.len() {
+            return None;
+        }
         fields.iter_mut().zip(&self.names).for_each(|(field, name)| field.name.clone_from(name));
         Some(fields)
     }
 }
 
-/// Splits one line. Unlike in strict CSV, a field may be a record without further quotes.
-pub(super) fn csv(mut line: &[u8], delimiter: u8) -> Option<Vec<Field>> {
+/// Splits one line. Unlike in strict CSV, a record stays in one field even if its quotes are not doubled.
+pub(super) fn csv(line: &[u8], delimiter: u8) -> Vec<Field> {
+    let words = record::head(line).map(|head| head.words);
+    let Some(words) = words.filter(|words| !words.starts_with(b"\"\"")) else {
+        return split(line, delimiter);
+    };
+    let (words, rest) = words.split_at(length_of_command(words, delimiter));
+    let mut fields = split(&line[..line.len() - words.len() - rest.len()], delimiter);
+    let mut later = split(rest, delimiter).into_iter();
+    if let Some(field) = fields.last_mut() {
+        field.value.extend_from_slice(words);
+        field.value.extend(later.next().map(|same| same.value).unwrap_or_default());
+    }
+    fields.extend(later);
+    fields
+}
+
+/// The length of the command that begins `words`. One that is damaged or escaped takes the rest of the line.
+fn length_of_command(words: &[u8], delimiter: u8) -> usize {
+    if delimiter == b'\t' {
+        // The server escapes the tabs in a word.
+        return memchr::memchr(b'\t', words).unwrap_or(words.len());
+    }
+    match record::command(words, 0, &mut Request::default()) {
+        Some(rest) if rest.len() < words.len() => words.len() - rest.len(),
+        Some(_) | None => words.len(),
+    }
+}
+
+fn split(mut line: &[u8], delimiter: u8) -> Vec<Field> {
     let mut fields = Vec::new();
-    loop {
-        let mut value = Vec::new();
-        let blanks = line.iter().take_while(|&&byte| byte == b' ').count();
-        let rest = match &line[blanks..] {
-            [b'"', text @ ..] => quoted(text, &mut value),
-            text => bare(text, delimiter, &mut value),
+    let mut buffer = vec![0; line.len() + 1];
+    READERS.with_borrow_mut(|readers| {
+        let Some((_, reader)) = readers.iter_mut().find(|(own, _)| *own == delimiter) else {
+            return;
         };
-        fields.push(Field { name: String::new(), value });
-        match rest {
-            [] => return Some(fields),
-            [next, rest @ ..] if *next == delimiter => line = rest,
-            _ => return None,
+        reader.reset();
+        loop {
+            // Blanks may stand between a delimiter and an opening quote.
+            line = &line[line.iter().take_while(|&&byte| byte == b' ').count()..];
+            let (result, read, written) = reader.read_field(line, &mut buffer);
+            line = &line[read..];
+            fields.push(Field { name: String::new(), value: buffer[..written].to_vec() });
+            if result != (ReadFieldResult::Field { record_end: false }) {
+                break;
+            }
         }
-    }
-}
-
-/// Returns what follows the field. One that ends with a line break has no closing quote in this line.
-fn quoted<'a>(mut text: &'a [u8], value: &mut Vec<u8>) -> &'a [u8] {
-    while let Some(quote) = memchr::memchr(b'"', text) {
-        value.extend_from_slice(&text[..quote]);
-        let [b'"', rest @ ..] = &text[quote + 1..] else { return &text[quote + 1..] };
-        value.push(b'"');
-        text = rest;
-    }
-    value.extend_from_slice(text);
-    &[]
-}
-
-fn bare<'a>(text: &'a [u8], delimiter: u8, value: &mut Vec<u8>) -> &'a [u8] {
-    let (mut is_quoted, mut is_escaped) = (false, false);
-    let end = text.iter().position(|&byte| {
-        is_quoted ^= byte == b'"' && !is_escaped;
-        is_escaped = byte == b'\\' && !is_escaped;
-        byte == delimiter && !is_quoted
     });
-    let (field, rest) = text.split_at(end.unwrap_or(text.len()));
-    value.extend_from_slice(field);
-    rest
+    fields
 }
 
 /// The strings and numbers of an object, named by their paths.

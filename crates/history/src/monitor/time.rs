@@ -1,5 +1,7 @@
 //! The times before a record: seconds since 1970, dates, and times of day.
 
+use jiff::civil::Date;
+
 use crate::request::number;
 
 pub(super) const SECOND: i64 = 1_000_000;
@@ -316,10 +318,9 @@ impl Scanner<'_> {
     }
 }
 
+/// `None` for a date that does not exist, or at which no log was written.
 fn days_since_1970(year: i64, month: i64, day: i64) -> Option<i64> {
-    // A year that begins in March ends with its leap day.
-    let (years, months) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let days = years * 365 + years / 4 - years / 100 + years / 400 + (153 * months + 2) / 5 + day;
-    ((1970..2200).contains(&year) && (1..=12).contains(&month) && (1..=31).contains(&day))
-        .then_some(days - 719_469)
+    let year = i16::try_from(year).ok().filter(|year| (1970..2200).contains(year))?;
+    let date = Date::new(year, month.try_into().ok()?, day.try_into().ok()?).ok()?;
+    Some(date.duration_since(Date::constant(1970, 1, 1)).as_hours() / 24)
 }

@@ -331,17 +331,36 @@ fn a_log_that_begins_with_its_newest_line_is_turned_round() {
 }
 
 #[test]
-fn absolute_times_in_commands_tell_the_day_and_the_zone() {
-    let steps = |deadline: i64| {
-        format!("0 a SET k $ NX PXAT {deadline}; 2500 b lock; 2600 b unlock; 2700 a unlock!")
+fn an_absolute_time_in_a_command_needs_the_zone_of_the_log() {
+    let text = log("0 a SET k $ NX PXAT 1700000001000; 2500 b lock; 2600 b unlock; 2700 a unlock!");
+    let in_zone = |zone: &str| {
+        with_times(&text, |seconds, micros| {
+            format!("2023-11-14 {}.{micros:06}{zone}", time_of_day(seconds + 3_600))
+        })
     };
-    let local = |seconds, micros| format!("{}.{micros:06}", time_of_day(seconds + 7_200));
-    for ttl in [1_000, 60_000] {
-        let text = log(&steps(1_700_000_000_000 + ttl));
-        assert_eq!(essence(&read(&with_times(&text, local)).report), essence(&clean(&[text])));
+    let expected = essence(&clean(std::slice::from_ref(&text)));
+    assert_eq!(essence(&read(&in_zone("+01:00")).report), expected);
+    let reason = refusal(&in_zone(""));
+    assert!(reason.contains("line 2: the command names an absolute time"), "{reason}");
+}
+
+#[test]
+fn delimiters_in_a_command_do_not_split_its_row() {
+    let text = log(TAKEN).replace("\"k\"", "\"k,1;2\"");
+    let expected = essence(&clean(std::slice::from_ref(&text)));
+    let rows: [(&str, fn(&str) -> String); 6] = [
+        ("host,message,level", |line| format!("db,\"{}\",info", line.replace('"', "\"\""))),
+        ("host; message", |line| format!("db; \"{}\"", line.replace('"', "\"\""))),
+        ("host,message,level", |line| format!("db,{line},info")),
+        ("host\tmessage\tlabels", |line| format!("db\t{line}\t\"a\"")),
+        ("host,message", |line| format!("db,\"{}\"", escaped(line))),
+        // A greeting above a paste looks like a header.
+        ("Hello, this is my log, thanks", str::to_owned),
+    ];
+    for (header, row) in rows {
+        let table = format!("{header}\n{}", each_line(&text, row));
+        assert_eq!(essence(&read(&table).report), expected, "{table}");
     }
-    let text = refusal(&with_times(&log(&steps(1_700_003_600_000)), local));
-    assert!(text.contains("line 2: the command names an absolute time"), "{text}");
 }
 
 #[test]
