@@ -1,7 +1,6 @@
 //! The steps of a simulated run in words, with ordinary units, and with what happens while time passes.
 
-use std::time::Duration;
-
+use leasehold_failures::durations::exact;
 use leasehold_protocol::{Micros, Span};
 use leasehold_world::narrate::verb;
 use leasehold_world::{
@@ -91,11 +90,10 @@ impl Narrator {
         let time = if is_jump {
             let (node, by) = &others[0];
             let direction = if *by > 0 { "ahead" } else { "back" };
-            format!("{node}'s clock JUMPS {direction} by {}", duration(by.abs()))
+            format!("{node}'s clock JUMPS {direction} by {}", exact(by.abs()))
         } else {
-            let others =
-                others.iter().map(|(it, by)| format!(", {} on {it}'s clock", duration(*by)));
-            format!("{} pass{}", duration(clients[0]), others.collect::<String>())
+            let others = others.iter().map(|(it, by)| format!(", {} on {it}'s clock", exact(*by)));
+            format!("{} pass{}", exact(clients[0]), others.collect::<String>())
         };
         let is_idle = !is_jump && events.is_empty();
         events.insert(0, time);
@@ -127,13 +125,8 @@ fn delays<I: WorldTime, const N: usize, const C: usize>(world: &World<I, N, C>) 
     kinds.reduce(|all, next| format!("{all}, {next}")).map(|all| format!("DELAYED: {all}"))
 }
 
-fn duration(micros: Span) -> String {
-    let sign = if micros < 0 { "-" } else { "" };
-    format!("{sign}{:?}", Duration::from_micros(micros.unsigned_abs()))
-}
-
 /// Writes `2s` for `2000000`. Every bare number in a note is a time.
 fn with_units(note: &str) -> String {
     let words = note.split(' ').filter(|word| *word != Micros::UNIT);
-    words.map(|word| word.parse().map_or(word.to_owned(), duration)).collect::<Vec<_>>().join(" ")
+    words.map(|word| word.parse().map_or(word.to_owned(), exact)).collect::<Vec<_>>().join(" ")
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
+use leasehold_failures::durations::rounded;
 use leasehold_sim::shrink::{Progress, TraceSize};
 use leasehold_sim::{Shrunk, explain, shrink, shrink_keeping_durations};
 use leasehold_world::{Property, Trace, counted, failure_of, replay};
@@ -173,7 +174,7 @@ fn print(args: &ShrinkArgs, shrunk: &Shrunk) {
 
 /// Formats a duration in the unit of the trace.
 fn duration(span: i64, unit: &str) -> String {
-    if unit == "us" { format!("{:.3} s", span as f64 / 1e6) } else { counted(span, "tick") }
+    if unit == "us" { rounded(span) } else { counted(span, "tick") }
 }
 
 fn json(shrunk: &Shrunk, timeline: serde_json::Value) -> serde_json::Value {

@@ -4,6 +4,7 @@
 //! map them to a [`LockFailure`] to talk about them. The long texts of `leasehold explain` are in
 //! `cli/src/commands/explain`, so that editing them rebuilds only the program.
 
+pub mod durations;
 pub mod former;
 pub mod log;
 mod paste;

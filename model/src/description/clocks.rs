@@ -4,7 +4,8 @@ use leasehold_protocol::Span;
 use leasehold_world::{Property, Settings, Skew};
 
 use super::Description;
-use super::fields::{Field, Result, format_duration};
+use super::fields::{Field, Result};
+use super::format_duration;
 
 /// A clock that is further off is broken, and not drifting.
 const MAX_DRIFT_PPM: f64 = 100_000.0;

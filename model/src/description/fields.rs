@@ -69,11 +69,6 @@ pub fn parse_duration(text: &str) -> std::result::Result<Span, &'static str> {
     }
 }
 
-/// Formats microseconds, for instance as `2.5s` or `400ms`.
-pub fn format_duration(micros: Span) -> String {
-    format!("{:?}", Duration::from_millis(micros.unsigned_abs() / 1_000))
-}
-
 fn line_at(text: &str, offset: usize) -> usize {
     1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count()
 }

@@ -29,8 +29,9 @@ use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
 pub use cautions::Caution;
-pub use fields::{InvalidFile, format_duration, parse_duration, read_duration};
+pub use fields::{InvalidFile, parse_duration, read_duration};
 pub use identify::describe_clients;
+pub use leasehold_failures::durations::for_description as format_duration;
 pub use policy::{Origin, Policy, Severity};
 pub use preset::{BuiltIn, Library, Preset};
 pub(crate) use remedy::ends_holder_in_between;

@@ -12,7 +12,8 @@ use leasehold_world::{
 use strum::VariantArray;
 
 use super::cautions::{Caution, listed_fields};
-use super::fields::{Field, InvalidFile, Result, document, format_duration};
+use super::fields::{Field, InvalidFile, Result, document};
+use super::format_duration;
 use super::{
     BuiltIn, Description, Fault, HomeMade, Library, Lines, Policy, Preset, VERSION, Work,
     library_defaults,

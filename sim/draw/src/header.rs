@@ -1,5 +1,6 @@
 //! The names of the lanes, the settings and clock readings.
 
+use leasehold_failures::durations::millis;
 use leasehold_world::{Trace, counted};
 use svg::node::element::Group;
 
@@ -31,21 +32,16 @@ pub(crate) fn settings(trace: &Trace) -> String {
 }
 
 fn duration(span: i64, trace: &Trace) -> String {
-    match trace.unit.as_str() {
-        "ticks" => counted(span, "tick"),
-        _ if span % 1000 == 0 => format!("{} ms", span / 1000),
-        _ => format!("{} ms", clock(span, false)),
+    if trace.unit == "ticks" {
+        counted(span, "tick")
+    } else {
+        format!("{} ms", millis(span).trim_end_matches(".000"))
     }
 }
 
 /// Formats a clock reading, in ticks or in milliseconds.
 pub(crate) fn clock(at: i64, in_ticks: bool) -> String {
-    if in_ticks {
-        return at.to_string();
-    }
-    let sign = if at < 0 { "-" } else { "" };
-    let at = at.unsigned_abs();
-    format!("{sign}{}.{:03}", at / 1000, at % 1000)
+    if in_ticks { at.to_string() } else { millis(at) }
 }
 
 /// Draws the names of lanes and columns, repeated in long diagrams.
