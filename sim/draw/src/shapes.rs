@@ -1,6 +1,7 @@
 //! Shapes, text, colors and font sizes.
 
 use svg::node::element::{Circle, Group, Line, Path, Polygon, Rectangle, Text};
+use textwrap::{Options, WordSplitter};
 
 /// A point of the diagram: x to the right, y downwards.
 pub(crate) type Point = (f64, f64);
@@ -162,15 +163,8 @@ pub(crate) fn arrow(from: Point, to: Point, stroke: Stroke) -> Group {
 
 /// Breaks text at spaces into lines of at most `columns` characters.
 pub(crate) fn wrapped(text: &str, columns: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split_whitespace() {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + 1 + word.chars().count() <= columns => {
-                line.push(' ');
-                line.push_str(word);
-            }
-            Some(_) | None => lines.push(word.to_owned()),
-        }
-    }
-    lines
+    let options =
+        Options::new(columns).break_words(false).word_splitter(WordSplitter::NoHyphenation);
+    let words: Vec<&str> = text.split_whitespace().collect();
+    textwrap::fill(&words.join(" "), options).lines().map(str::to_owned).collect()
 }
