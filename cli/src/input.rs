@@ -1,6 +1,7 @@
 //! Reads the user's files, however an editor or a shell has saved them.
 
 mod encoding;
+mod folder;
 mod kind;
 
 use std::fs::File;
@@ -12,6 +13,7 @@ use serde::de::DeserializeOwned;
 
 use crate::exit::Failure;
 pub(crate) use encoding::{check_encoding, decoded, is_utf16, start_of};
+pub(crate) use folder::files_below;
 pub(crate) use kind::InputKind;
 
 /// The size limit of a file, in MiB.

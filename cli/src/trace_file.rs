@@ -1,13 +1,11 @@
 //! Reads and writes the files that hold the steps of a run.
 
-use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use leasehold_world::Trace;
 
 use crate::exit::Failure;
-use crate::input::{InputKind, read_history};
+use crate::input::{InputKind, files_below, read_history};
 use crate::output::write;
 use crate::root_causes;
 
@@ -40,7 +38,7 @@ pub fn write_trace(folder: &Path, name: &str, trace: &Trace) -> Result<(), Failu
 pub(crate) fn list(directories: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     let mut traces = Vec::new();
     for directory in directories {
-        collect(directory, &mut BTreeSet::new(), &mut traces)?;
+        traces.extend(files_below(directory, "trace")?);
     }
     if traces.is_empty() {
         let names: Vec<String> = directories.iter().map(|it| it.display().to_string()).collect();
@@ -51,28 +49,4 @@ pub(crate) fn list(directories: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
         )));
     }
     Ok(traces)
-}
-
-fn collect(
-    directory: &Path,
-    visited: &mut BTreeSet<PathBuf>,
-    traces: &mut Vec<PathBuf>,
-) -> Result<(), Failure> {
-    let failed = |error| Failure::Read { path: directory.to_owned(), error };
-    // Symbolic links may form a cycle.
-    if !visited.insert(directory.canonicalize().map_err(failed)?) {
-        return Ok(());
-    }
-    let entries = fs::read_dir(directory).map_err(failed)?;
-    let paths: Result<Vec<PathBuf>, _> = entries.map(|entry| Ok(entry?.path())).collect();
-    let mut paths = paths.map_err(failed)?;
-    paths.sort();
-    for path in paths {
-        if path.is_dir() {
-            collect(&path, visited, traces)?;
-        } else if path.extension().is_some_and(|extension| extension == "trace") {
-            traces.push(path);
-        }
-    }
-    Ok(())
 }

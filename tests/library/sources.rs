@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
+use walkdir::{DirEntry, WalkDir};
 
 fn root() -> PathBuf {
     fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap()
@@ -18,22 +19,13 @@ const FOLDERS: [&str; 11] = [
 
 /// Returns the Rust files in `folder`, each with its path relative to the workspace and its text.
 fn sources(folder: &str) -> Vec<(String, String)> {
-    fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
-        for entry in fs::read_dir(folder).unwrap() {
-            let path = entry.unwrap().path();
-            // These are no members of the workspace.
-            if path.ends_with("tests/interop") || path.ends_with("node_modules") {
-                continue;
-            }
-            if path.is_dir() {
-                collect(&path, files);
-            } else if path.extension().is_some_and(|extension| extension == "rs") {
-                files.push(path);
-            }
-        }
-    }
-    let mut files = Vec::new();
-    collect(&root().join(folder), &mut files);
+    // These are no members of the workspace.
+    let is_member = |entry: &DirEntry| {
+        !entry.path().ends_with("tests/interop") && entry.file_name() != "node_modules"
+    };
+    let walk = WalkDir::new(root().join(folder)).into_iter().filter_entry(is_member);
+    let mut files: Vec<PathBuf> = walk.map(|entry| entry.unwrap().into_path()).collect();
+    files.retain(|path| path.extension().is_some_and(|extension| extension == "rs"));
     assert!(!files.is_empty(), "{folder}");
     let read = |path: PathBuf| {
         let name = path.strip_prefix(root()).unwrap().to_string_lossy().into_owned();

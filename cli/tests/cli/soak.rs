@@ -44,10 +44,10 @@ fn overlaps_are_detected_when_clocks_run_too_fast() {
 
 /// Whether a worker has recorded a lease, anywhere below `path`.
 fn has_lease(path: &Path) -> bool {
-    match path.read_dir() {
-        Ok(entries) => entries.flatten().any(|entry| has_lease(&entry.path())),
-        Err(_) => std::fs::read_to_string(path).is_ok_and(|text| text.contains("\"held\"")),
-    }
+    let mut entries = walkdir::WalkDir::new(path).into_iter().flatten();
+    entries.any(|entry| {
+        std::fs::read_to_string(entry.path()).is_ok_and(|text| text.contains("\"held\""))
+    })
 }
 
 #[test]

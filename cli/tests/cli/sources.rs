@@ -3,12 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-fn rust_files(path: PathBuf) -> Vec<PathBuf> {
-    if path.is_dir() {
-        fs::read_dir(path).unwrap().flat_map(|entry| rust_files(entry.unwrap().path())).collect()
-    } else {
-        Vec::from_iter(path.extension().is_some_and(|it| it == "rs").then_some(path))
-    }
+use walkdir::WalkDir;
+
+fn rust_files(folder: PathBuf) -> Vec<PathBuf> {
+    let paths = WalkDir::new(folder).into_iter().map(|entry| entry.unwrap().into_path());
+    paths.filter(|path| path.extension().is_some_and(|it| it == "rs")).collect()
 }
 
 #[test]

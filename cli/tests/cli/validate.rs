@@ -67,11 +67,9 @@ fn root() -> PathBuf {
 /// The traces in a folder and its subfolders, by path.
 fn traces(folder: &Path) -> BTreeMap<PathBuf, Trace> {
     let mut found = BTreeMap::new();
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            found.extend(traces(&path));
-        } else if path.extension().is_some_and(|extension| extension == "trace") {
+    for entry in walkdir::WalkDir::new(folder) {
+        let path = entry.unwrap().into_path();
+        if path.extension().is_some_and(|extension| extension == "trace") {
             let trace = fs::read_to_string(&path).unwrap().parse();
             found.insert(path.clone(), trace.unwrap_or_else(|error| panic!("{path:?}: {error}")));
         }

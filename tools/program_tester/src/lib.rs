@@ -114,6 +114,8 @@ mod tests {
     use std::fs;
     use std::path::{Path, PathBuf};
 
+    use walkdir::WalkDir;
+
     const LAYERS: [&str; 10] = [
         "log",
         "guesses",
@@ -128,8 +130,8 @@ mod tests {
     ];
 
     fn files_in(path: &Path) -> Vec<PathBuf> {
-        let Ok(folder) = fs::read_dir(path) else { return vec![path.to_owned()] };
-        folder.flat_map(|entry| files_in(&entry.unwrap().path())).collect()
+        let paths = WalkDir::new(path).into_iter().map(|entry| entry.unwrap().into_path());
+        paths.filter(|path| path.is_file()).collect()
     }
 
     #[test]

@@ -9,13 +9,11 @@ use leasehold_program_tester::{Hazard, PlanFile, Results, Scope};
 use super::args::Settings;
 use super::selection::Test;
 use crate::exit::{Failure, print_warning};
-use crate::input::{InputKind, read_text};
+use crate::input::{InputKind, files_below, read_text};
 use crate::output::write;
 use crate::secrets::program::masked_regex;
 
 const DEFAULT_FOLDER: &str = "counterexamples";
-/// So many levels of folders are searched. A link may lead in a circle.
-const MAX_DEPTH: usize = 8;
 
 /// The file of each finding, and of each replayed plan.
 pub(super) type PlanFiles = BTreeMap<(Hazard, Scope), PathBuf>;
@@ -70,7 +68,7 @@ impl SavedPlan {
 pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<SavedPlan>, Failure> {
     let mut files = BTreeSet::new();
     for path in paths {
-        let found = if path.is_dir() { below(path, MAX_DEPTH)? } else { vec![path.clone()] };
+        let found = if path.is_dir() { files_below(path, "toml")? } else { vec![path.clone()] };
         if found.is_empty() {
             let reason = "the directory has no plans, whose names end in .toml; `leasehold test` \
                           saves them, and the name of a test goes before --replay";
@@ -89,30 +87,6 @@ fn read_file(path: PathBuf) -> Result<SavedPlan, Failure> {
             Err(InputKind::Plan.or_neighbour(&path, Failure::Input { path: path.clone(), reason }))
         }
     }
-}
-
-fn below(folder: &Path, depth: usize) -> Result<Vec<PathBuf>, Failure> {
-    let failed = |error| Failure::Read { path: folder.to_owned(), error };
-    if depth == 0 {
-        let reason =
-            format!("more than {MAX_DEPTH} levels of folders; name the one with the plans");
-        return Err(Failure::Input { path: folder.to_owned(), reason });
-    }
-    let mut files = Vec::new();
-    for entry in folder.read_dir().map_err(failed)? {
-        let entry = entry.map_err(failed)?;
-        let path = entry.path();
-        // Editors and macOS leave hidden files.
-        if entry.file_name().as_encoded_bytes().starts_with(b".") {
-            continue;
-        }
-        if path.is_dir() {
-            files.extend(below(&path, depth - 1)?);
-        } else if path.extension().is_some_and(|end| end.eq_ignore_ascii_case("toml")) {
-            files.push(path);
-        }
-    }
-    Ok(files)
 }
 
 /// Saves the plan of each finding, in the folder that the user has `chosen` or else in the usual one.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use leasehold_model::description::Description;
 use leasehold_sim::{DescribedLock, Replayed, record_plan};
 use leasehold_world::{Scope, Trace};
+use walkdir::WalkDir;
 
 /// A report indents the lanes by four of its 80 columns.
 const WIDTH: usize = 76;
@@ -15,12 +16,8 @@ fn lanes(trace: &Trace, width: usize) -> Vec<String> {
 }
 
 fn traces_in(path: &Path) -> Vec<PathBuf> {
-    match fs::read_dir(path) {
-        Ok(folder) => folder.flat_map(|entry| traces_in(&entry.unwrap().path())).collect(),
-        Err(_) => {
-            Vec::from_iter(path.extension().filter(|it| *it == "trace").map(|_| path.to_owned()))
-        }
-    }
+    let paths = WalkDir::new(path).into_iter().map(|entry| entry.unwrap().into_path());
+    paths.filter(|path| path.extension().is_some_and(|it| it == "trace")).collect()
 }
 
 #[test]
