@@ -73,18 +73,41 @@ fn line_at(text: &str, offset: usize) -> usize {
     1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count()
 }
 
-/// Parses the syntax.
-pub(super) fn document(text: &str) -> Result<Spanned<DeValue<'_>>> {
-    let table = DeTable::parse(text).map_err(|error| {
-        let line = line_at(text, error.span().map_or(0, |span| span.start));
-        let key = text.lines().nth(line - 1).and_then(|line| line.split_once('='));
-        let field = key.map(|(key, _)| key.trim()).filter(|key| is_harmless(key));
+/// A file with valid syntax.
+pub struct Document<'a> {
+    text: &'a str,
+    table: Spanned<DeValue<'a>>,
+}
+
+impl<'a> Document<'a> {
+    /// # Errors
+    /// The rule of TOML that the text breaks. It does not quote the line, which may have a secret.
+    pub fn parse(text: &'a str) -> Result<Self> {
+        let table = DeTable::parse(text).map_err(|error| InvalidFile {
+            line: line_at(text, error.span().map_or(0, |span| span.start)),
+            problem: error.message().to_owned(),
+        })?;
+        Ok(Document { text, table: Spanned::new(0..0, DeValue::Table(table.into_inner())) })
+    }
+
+    /// The table that has all other fields.
+    pub fn root(&'a self) -> Field<'a> {
+        let value = Some(&self.table);
+        Field { text: self.text, path: String::new(), name: String::new(), offset: 0, value }
+    }
+}
+
+/// Parses the syntax of a description.
+pub(super) fn document(text: &str) -> Result<Document<'_>> {
+    Document::parse(text).map_err(|InvalidFile { line, problem }| {
+        let source = text.lines().nth(line - 1).unwrap_or_default();
+        let field =
+            source.split_once('=').map(|(key, _)| key.trim()).filter(|key| is_harmless(key));
         let field = field.map_or(String::new(), |key| format!("{key}: "));
-        let remedy = remedy_for_pasted(text.lines().nth(line - 1).unwrap_or_default())
+        let remedy = remedy_for_pasted(source)
             .unwrap_or("write TOML, with straight quotes around text and durations: ttl = \"8s\"");
-        InvalidFile { line, problem: format!("{field}{}; {remedy}", error.message()) }
-    })?;
-    Ok(Spanned::new(0..0, DeValue::Table(table.into_inner())))
+        InvalidFile { line, problem: format!("{field}{problem}; {remedy}") }
+    })
 }
 
 /// Whether a text is short, and neither a URL nor a connection string, which may contain a password.
@@ -94,27 +117,44 @@ fn is_harmless(text: &str) -> bool {
 
 /// A field, which may be missing from the file.
 #[derive(Clone)]
-pub(super) struct Field<'a> {
+pub struct Field<'a> {
     text: &'a str,
     path: String,
+    name: String,
     /// Where its value begins, or else the table that lacks it.
     offset: usize,
     value: Option<&'a Spanned<DeValue<'a>>>,
 }
 
 impl<'a> Field<'a> {
-    pub(super) fn root(text: &'a str, document: &'a Spanned<DeValue<'a>>) -> Self {
-        Field { text, path: String::new(), offset: 0, value: Some(document) }
-    }
-
-    pub(super) fn get(&self, name: &str) -> Field<'a> {
+    /// The field of this table with that name.
+    pub fn get(&self, name: &str) -> Field<'a> {
         let value = self.value.and_then(|table| table.get_ref().get(name));
         let dot = if self.path.is_empty() { "" } else { "." };
         let offset = value.map_or(self.offset, |value| value.span().start);
-        Field { text: self.text, path: format!("{}{dot}{name}", self.path), offset, value }
+        let path = format!("{}{dot}{name}", self.path);
+        Field { text: self.text, path, name: name.to_owned(), offset, value }
     }
 
-    pub(super) fn is_set(&self) -> bool {
+    /// The fields of this table, in the order of the file. `None` if it is no table.
+    pub fn fields(&self) -> Option<Vec<Field<'a>>> {
+        let mut keys: Vec<_> = self.value?.get_ref().as_table()?.keys().collect();
+        keys.sort_by_key(|key| key.span().start);
+        Some(keys.iter().map(|key| self.get(key.get_ref())).collect())
+    }
+
+    /// Its key, without those of its tables.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Its key with those of its tables, as in `lifecycle.stop`.
+    pub fn path(&self) -> &str {
+        &self.path
+    }
+
+    /// Whether the file has it.
+    pub fn is_set(&self) -> bool {
         self.value.is_some()
     }
 
@@ -124,8 +164,30 @@ impl<'a> Field<'a> {
         table.is_some_and(|table| table.len() == 1) && self.get(name).is_set()
     }
 
-    pub(super) fn as_str(&self) -> Option<&'a str> {
+    /// Its value, if that is a string.
+    pub fn as_str(&self) -> Option<&'a str> {
         self.value?.get_ref().as_str()
+    }
+
+    /// Its value, if that is `true` or `false`.
+    pub fn as_bool(&self) -> Option<bool> {
+        self.value?.get_ref().as_bool()
+    }
+
+    /// Its value as text, if that is a string, a number or a truth value.
+    pub fn scalar(&self) -> Option<String> {
+        match self.value?.get_ref() {
+            DeValue::String(text) => Some(text.to_string()),
+            DeValue::Integer(number) => Some(number.to_string()),
+            DeValue::Float(number) => Some(number.to_string()),
+            DeValue::Boolean(truth) => Some(truth.to_string()),
+            DeValue::Datetime(_) | DeValue::Array(_) | DeValue::Table(_) => None,
+        }
+    }
+
+    /// Its value as the file spells it.
+    pub fn source(&self) -> Option<&'a str> {
+        self.text.get(self.value?.span())
     }
 
     /// Whether it has the word that stands in place of a duration.
@@ -135,10 +197,11 @@ impl<'a> Field<'a> {
 
     /// The field and its value as the file spells it, if it is set.
     pub(super) fn assignment(&self) -> Option<String> {
-        Some(format!("{} = {}", self.path, self.text.get(self.value?.span())?))
+        Some(format!("{} = {}", self.path, self.source()?))
     }
 
-    pub(super) fn line(&self) -> usize {
+    /// Its line, counted from 1.
+    pub fn line(&self) -> usize {
         line_at(self.text, self.offset)
     }
 
@@ -148,8 +211,8 @@ impl<'a> Field<'a> {
 
     /// An error that begins with the value.
     pub(super) fn invalid(&self, rule: impl std::fmt::Display) -> InvalidFile {
-        let source = self.value.and_then(|value| self.text.get(value.span()));
-        self.error(format!("{} {rule}", source.filter(|it| is_harmless(it)).unwrap_or("the value")))
+        let source = self.source().filter(|source| is_harmless(source));
+        self.error(format!("{} {rule}", source.unwrap_or("the value")))
     }
 
     /// Checks that this is a table with no other fields than these.
@@ -235,7 +298,10 @@ impl<'a> Field<'a> {
     }
 
     /// The items of a list.
-    pub(super) fn items(&self) -> Result<Option<Vec<Field<'a>>>> {
+    ///
+    /// # Errors
+    /// If the field has another kind of value.
+    pub fn items(&self) -> Result<Option<Vec<Field<'a>>>> {
         let items = self.read("is not a list; write [\"first\", \"second\"]", DeValue::as_array)?;
         let field = |item: &'a Spanned<DeValue<'a>>| Field {
             offset: item.span().start,

@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
 pub use cautions::Caution;
-pub use fields::{InvalidFile, parse_duration, read_duration};
+pub use fields::{Document, Field, InvalidFile, parse_duration, read_duration};
 pub use identify::describe_clients;
 pub use leasehold_failures::durations::for_description as format_duration;
 pub use policy::{Origin, Policy, Severity};

@@ -52,7 +52,7 @@ impl FromStr for Description {
             return Err(InvalidFile { line: 1, problem: problem.to_owned() });
         }
         let document = document(text)?;
-        let file = Field::root(text, &document);
+        let file = document.root();
         let rule = format!("is unknown to this program; write {VERSION}, or upgrade leasehold");
         file.get("version").number(VERSION, &rule)?;
         file.has_only(&FIELDS)?;

@@ -1,7 +1,6 @@
 //! A description together with the fields as its author wrote them.
 
-use leasehold_model::description::Description;
-use toml::de::{DeTable, DeValue};
+use leasehold_model::description::{Description, Document, Field};
 
 /// These say what is asked of the lock, and nothing about the program.
 const NO_CLAIMS: [&str; 6] =
@@ -31,8 +30,8 @@ impl DescriptionFile {
     pub fn new(description: Description, text: &str) -> DescriptionFile {
         // The names come from the text, so a field that no rule knows is listed as not observable.
         let mut written = Vec::new();
-        if let Ok(table) = DeTable::parse(text) {
-            add_fields(&mut written, text, "", table.get_ref());
+        if let Ok(document) = Document::parse(text) {
+            add_fields(&mut written, &document.root());
         }
         written.sort_by_key(|field| field.line);
         DescriptionFile { description, written }
@@ -43,25 +42,18 @@ impl DescriptionFile {
     }
 }
 
-fn add_fields(written: &mut Vec<Written>, text: &str, prefix: &str, table: &DeTable<'_>) {
-    for (key, value) in table {
-        let name = format!("{prefix}{}", key.get_ref());
-        if NO_CLAIMS.contains(&name.as_str()) {
-            continue;
-        }
-        if let Some(inner) = value.get_ref().as_table() {
-            add_fields(written, text, &format!("{name}."), inner);
-            continue;
-        }
-        let line = 1 + text[..key.span().start].matches('\n').count();
-        // A list may have several lines, and comments.
-        let value = match value.get_ref().as_array() {
-            Some(items) => {
-                let names = items.iter().filter_map(|item| DeValue::as_str(item.get_ref()));
-                format!("{:?}", Vec::from_iter(names))
-            }
-            None => text[value.span()].to_owned(),
-        };
-        written.push(Written { name, line, value });
+/// Adds a field, or all fields of a table.
+fn add_fields(written: &mut Vec<Written>, field: &Field<'_>) {
+    if NO_CLAIMS.contains(&field.path()) {
+        return;
     }
+    if let Some(fields) = field.fields() {
+        return fields.iter().for_each(|inner| add_fields(written, inner));
+    }
+    // A list may have several lines, and comments.
+    let value = match field.items() {
+        Ok(Some(items)) => format!("{:?}", Vec::from_iter(items.iter().filter_map(Field::as_str))),
+        Ok(None) | Err(_) => field.source().unwrap_or_default().to_owned(),
+    };
+    written.push(Written { name: field.path().to_owned(), line: field.line(), value });
 }

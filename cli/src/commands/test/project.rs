@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, FromArgMatches};
 use leasehold_failures::remedy_for_pasted;
+use leasehold_model::description::{Document, Field, InvalidFile};
 use leasehold_processes::variables::{RESERVED, expand};
 use leasehold_program_tester::Hazard;
-use toml::de::{DeTable, DeValue};
 
 use super::args::{Settings, TestArgs};
 use super::selection::Test;
@@ -32,9 +32,6 @@ pub(super) struct Project {
     pub(super) html: Option<PathBuf>,
 }
 
-/// What is wrong, and at which byte of the file.
-type Invalid = (usize, String);
-
 impl Project {
     /// `None` for a command without a name, which never depends on a file.
     pub(super) fn of(args: &TestArgs) -> Result<Option<Project>, Failure> {
@@ -48,13 +45,10 @@ impl Project {
             ))
         })?;
         let text = read_text(&path)?;
-        let project =
-            parse(&text, path.parent().unwrap_or(Path::new(""))).map_err(|(at, reason)| {
-                let line = text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1;
-                let reason = format!("line {line}: {reason}");
-                InputKind::Project
-                    .or_neighbour(&path, Failure::Input { path: path.clone(), reason })
-            })?;
+        let project = parse(&text, path.parent().unwrap_or(Path::new(""))).map_err(|error| {
+            let failure = Failure::Input { path: path.clone(), reason: error.to_string() };
+            InputKind::Project.or_neighbour(&path, failure)
+        })?;
         for test in &project.tests {
             let variables =
                 test.variables.iter().map(|(name, value)| format!("{name}={value}").into());
@@ -78,10 +72,7 @@ pub(crate) fn junit_of_project(path: Option<PathBuf>) -> Option<PathBuf> {
     let text = read_text(&path).ok()?;
     let mut top = text.lines().take_while(|line| !line.trim_start().starts_with('['));
     // Each line by itself, because a syntax error can swallow the next ones.
-    let name = top.find_map(|line| {
-        let table = DeTable::parse(line).ok()?;
-        fields(table.get_ref()).iter().find(|field| field.name == "junit")?.text().ok()
-    });
+    let name = top.find_map(|line| text_of(&Document::parse(line).ok()?.root().get("junit")).ok());
     Some(path.parent()?.join(name?))
 }
 
@@ -102,62 +93,34 @@ pub(super) fn suggestion(name: &str, known: &[&str]) -> String {
     }
 }
 
-struct Field<'a> {
-    name: &'a str,
-    at: usize,
-    value: &'a DeValue<'a>,
+fn invalid(field: &Field<'_>, rule: &str) -> InvalidFile {
+    InvalidFile { line: field.line(), problem: format!("`{:.100}` {rule}", field.name()) }
 }
 
-fn fields<'a>(table: &'a DeTable<'a>) -> Vec<Field<'a>> {
-    let fields = table.iter().map(|(name, value)| Field {
-        name: name.get_ref(),
-        at: name.span().start,
-        value: value.get_ref(),
-    });
-    let mut fields: Vec<_> = fields.collect();
-    fields.sort_by_key(|field| field.at);
-    fields
+fn unknown(field: &Field<'_>, known: &[&str]) -> InvalidFile {
+    invalid(field, &format!("is no field; {}", suggestion(field.name(), known)))
 }
 
-impl<'a> Field<'a> {
-    fn invalid(&self, rule: &str) -> Invalid {
-        (self.at, format!("`{:.100}` {rule}", self.name))
-    }
-
-    fn text(&self) -> Result<String, Invalid> {
-        match self.value {
-            DeValue::String(text) if text.contains('\0') => {
-                Err(self.invalid("has a zero byte; remove it"))
-            }
-            DeValue::String(text) => Ok(text.to_string()),
-            DeValue::Integer(number) => Ok(number.to_string()),
-            DeValue::Float(number) => Ok(number.to_string()),
-            DeValue::Boolean(truth) => Ok(truth.to_string()),
-            DeValue::Table(_) if self.name == "allow" => {
-                Err(self.invalid("has a table; write \"works_after_pause@orders:*\""))
-            }
-            DeValue::Datetime(_) | DeValue::Array(_) | DeValue::Table(_) => {
-                Err(self.invalid("takes a text in quotes or a number"))
-            }
+fn text_of(field: &Field<'_>) -> Result<String, InvalidFile> {
+    let rule = match field.scalar() {
+        Some(text) if text.contains('\0') => "has a zero byte; remove it",
+        Some(text) => return Ok(text),
+        None if field.name() == "allow" && field.fields().is_some() => {
+            "has a table; write \"works_after_pause@orders:*\""
         }
-    }
+        None => "takes a text in quotes or a number",
+    };
+    Err(invalid(field, rule))
+}
 
-    /// A single value is a list of one.
-    fn list(&self) -> Result<Vec<String>, Invalid> {
-        let Some(items) = self.value.as_array() else { return Ok(vec![self.text()?]) };
-        items.iter().map(|item| Field { value: item.get_ref(), ..*self }.text()).collect()
-    }
+/// A single value is a list of one.
+fn list_of(field: &Field<'_>) -> Result<Vec<String>, InvalidFile> {
+    let Ok(Some(items)) = field.items() else { return Ok(vec![text_of(field)?]) };
+    items.iter().map(text_of).collect()
+}
 
-    fn table(&self, example: &str) -> Result<Vec<Field<'a>>, Invalid> {
-        self.value
-            .as_table()
-            .map(fields)
-            .ok_or_else(|| self.invalid(&format!("is out of place; write {example}")))
-    }
-
-    fn unknown(&self, known: &[&str]) -> Invalid {
-        self.invalid(&format!("is no field; {}", suggestion(self.name, known)))
-    }
+fn table_of<'a>(field: &Field<'a>, example: &str) -> Result<Vec<Field<'a>>, InvalidFile> {
+    field.fields().ok_or_else(|| invalid(field, &format!("is out of place; write {example}")))
 }
 
 fn options() -> clap::Command {
@@ -169,100 +132,97 @@ fn fields_of_test(options: &clap::Command) -> Vec<&str> {
 }
 
 /// Paths start at `root`.
-fn parse(text: &str, root: &Path) -> Result<Project, Invalid> {
-    // The library's own text would quote the line, which may have a secret.
-    let table = DeTable::parse(text).map_err(|error| {
-        let (rule, at) = (error.message(), error.span().map_or(0, |span| span.start));
-        let line = text.lines().nth(text.bytes().take(at).filter(|byte| *byte == b'\n').count());
-        let escape = rule.contains("escape").then_some("put a text with \\ in single quotes");
-        let remedy = escape.or_else(|| remedy_for_pasted(line?));
-        (
-            at,
-            format!("invalid TOML: {rule}{}", remedy.map_or(String::new(), |it| format!("; {it}"))),
-        )
+fn parse(text: &str, root: &Path) -> Result<Project, InvalidFile> {
+    let document = Document::parse(text).map_err(|InvalidFile { line, problem }| {
+        let escape = problem.contains("escape").then_some("put a text with \\ in single quotes");
+        let remedy = escape.or_else(|| remedy_for_pasted(text.lines().nth(line - 1)?));
+        let remedy = remedy.map_or(String::new(), |remedy| format!("; {remedy}"));
+        InvalidFile { line, problem: format!("invalid TOML: {problem}{remedy}") }
     })?;
-    let top = fields(table.get_ref());
-    let version = top.iter().find(|field| field.name == "version");
-    if let Some(field) = version
-        && field.text()? != VERSION
-    {
+    let top = document.root();
+    let version = top.get("version");
+    if version.is_set() && text_of(&version)? != VERSION {
         let rule = format!(
             "is {}, and this program reads {VERSION}; correct it, or upgrade leasehold",
-            field.text()?
+            text_of(&version)?
         );
-        return Err(field.invalid(&rule));
+        return Err(invalid(&version, &rule));
     }
     let mut project = Project::default();
-    for field in &top {
-        match field.name {
+    for field in top.fields().unwrap_or_default() {
+        match field.name() {
             "version" => {}
-            "save" => project.save = Some(root.join(field.text()?)),
-            "junit" => project.junit = Some(root.join(field.text()?)),
-            "html" => project.html = Some(root.join(field.text()?)),
+            "save" => project.save = Some(root.join(text_of(&field)?)),
+            "junit" => project.junit = Some(root.join(text_of(&field)?)),
+            "html" => project.html = Some(root.join(text_of(&field)?)),
             "test" => {
-                let tests = field.table(EXAMPLE)?;
+                let tests = table_of(&field, EXAMPLE)?;
                 project.tests = tests.iter().map(|it| test(it, root)).collect::<Result<_, _>>()?;
             }
             name if fields_of_test(&options()).contains(&name) => {
-                return Err(
-                    field.invalid("belongs to a test; move it below a line such as [test.jobs]")
-                );
+                return Err(invalid(
+                    &field,
+                    "belongs to a test; move it below a line such as [test.jobs]",
+                ));
             }
-            _ => return Err(field.unknown(&TOP_FIELDS)),
+            _ => return Err(unknown(&field, &TOP_FIELDS)),
         }
     }
-    if version.is_none() {
-        return Err((
-            0,
-            format!("the version is missing; begin the file with version = {VERSION}"),
-        ));
+    if !version.is_set() {
+        let problem = format!("the version is missing; begin the file with version = {VERSION}");
+        return Err(InvalidFile { line: 1, problem });
     }
     if project.tests.is_empty() {
-        return Err((0, format!("there is no test; add {EXAMPLE}")));
+        return Err(InvalidFile { line: 1, problem: format!("there is no test; add {EXAMPLE}") });
     }
     Ok(project)
 }
 
-fn test(table: &Field<'_>, root: &Path) -> Result<Test, Invalid> {
+fn test(table: &Field<'_>, root: &Path) -> Result<Test, InvalidFile> {
     // The name becomes a folder, and a word of commands.
     let is_plain = |letter: char| letter.is_alphanumeric() || "-_".contains(letter);
-    if !table.name.starts_with(char::is_alphanumeric) || !table.name.chars().all(is_plain) {
-        return Err(
-            table.invalid("is no name for a test; use letters and digits, with - or _ between")
-        );
+    if !table.name().starts_with(char::is_alphanumeric) || !table.name().chars().all(is_plain) {
+        return Err(invalid(
+            table,
+            "is no name for a test; use letters and digits, with - or _ between",
+        ));
     }
     let mut test =
-        Test { name: Some(table.name.to_owned()), root: root.to_owned(), ..Test::default() };
+        Test { name: Some(table.name().to_owned()), root: root.to_owned(), ..Test::default() };
     let mut words = Vec::new();
-    for field in table.table(EXAMPLE)? {
-        match field.name {
+    for field in table_of(table, EXAMPLE)? {
+        match field.name() {
             "command" => test.command = command(&field)?.into_iter().map(OsString::from).collect(),
             "directory" => {
-                test.subdirectory = field.text()?.into();
+                test.subdirectory = text_of(&field)?.into();
                 if !test.directory().is_dir() {
                     let rule = format!(
                         "is {:?}, which is no directory; paths start at this file",
-                        field.text()?
+                        text_of(&field)?
                     );
-                    return Err(field.invalid(&rule));
+                    return Err(invalid(&field, &rule));
                 }
             }
             "env" => {
-                let variables = field.table("env = { LOCK_TTL = \"2s\" }")?;
+                let variables = table_of(&field, "env = { LOCK_TTL = \"2s\" }")?;
                 test.variables = variables.iter().map(variable).collect::<Result<_, _>>()?;
             }
             name if TOP_FIELDS.contains(&name) => {
-                return Err(field.invalid("is for all tests; move it above the first of them"));
+                return Err(invalid(&field, "is for all tests; move it above the first of them"));
             }
             _ => test.settings = with_option(&mut words, &field)?,
         }
     }
     let settings = &mut test.settings;
     if test.command.first().is_none_or(|program| program.is_empty()) {
-        return Err(table.invalid("has no command; add one, such as command = \"python3 job.py\""));
+        return Err(invalid(
+            table,
+            "has no command; add one, such as command = \"python3 job.py\"",
+        ));
     }
     if settings.excludes_replay() && !settings.replay.is_empty() {
-        return Err(table.invalid(
+        return Err(invalid(
+            table,
             "has `replay`, which excludes `key`, `require` and `explore`; make two tests",
         ));
     }
@@ -272,10 +232,10 @@ fn test(table: &Field<'_>, root: &Path) -> Result<Test, Invalid> {
     Ok(test)
 }
 
-fn command(field: &Field<'_>) -> Result<Vec<String>, Invalid> {
-    let Some(line) = field.value.as_str() else { return field.list() };
-    let words =
-        shlex::split(&field.text()?).ok_or_else(|| field.invalid("has an open quote; close it"))?;
+fn command(field: &Field<'_>) -> Result<Vec<String>, InvalidFile> {
+    let Some(line) = field.as_str() else { return list_of(field) };
+    let words = shlex::split(&text_of(field)?)
+        .ok_or_else(|| invalid(field, "has an open quote; close it"))?;
     let needs_shell =
         has_shell_syntax(line.trim()) || words.first().is_some_and(|word| word.contains('='));
     Ok(if needs_shell { vec!["sh".to_owned(), "-c".to_owned(), line.to_owned()] } else { words })
@@ -300,49 +260,48 @@ fn has_shell_syntax(line: &str) -> bool {
     false
 }
 
-fn variable(field: &Field<'_>) -> Result<(String, String), Invalid> {
-    let value = field.text()?;
+fn variable(field: &Field<'_>) -> Result<(String, String), InvalidFile> {
+    let value = text_of(field)?;
     let rest = expand(&value, |name| RESERVED.contains(&name).then(String::new));
-    if field.name.is_empty() || field.name.contains(['=', '\0']) {
-        Err((
-            field.at,
-            "the name of a variable is empty or has a =; write NAME = \"value\"".to_owned(),
-        ))
-    } else if RESERVED.contains(&field.name) {
-        Err(field.invalid("is set by `test` for each run; remove it"))
+    if field.name().is_empty() || field.name().contains(['=', '\0']) {
+        let problem = "the name of a variable is empty or has a =; write NAME = \"value\"";
+        Err(InvalidFile { line: field.line(), problem: problem.to_owned() })
+    } else if RESERVED.contains(&field.name()) {
+        Err(invalid(field, "is set by `test` for each run; remove it"))
     } else if RESERVED.iter().any(|name| rest.replace("${", "$").contains(&format!("${name}"))) {
         // The program would not get the address of the test's server.
-        Err(field.invalid(
+        Err(invalid(
+            field,
             "is not expanded in this form; write only the name between braces, as in ${REDIS_URL}",
         ))
     } else {
-        Ok((field.name.to_owned(), value))
+        Ok((field.name().to_owned(), value))
     }
 }
 
 /// Adds a field to the `words` of a command line, and reads that. Conflicts get a message of their own.
-fn with_option(words: &mut Vec<String>, field: &Field<'_>) -> Result<Settings, Invalid> {
+fn with_option(words: &mut Vec<String>, field: &Field<'_>) -> Result<Settings, InvalidFile> {
     let options = options()
         .mut_args(|option| option.conflicts_with(clap::builder::Resettable::<clap::Id>::Reset));
-    let option = options.get_arguments().find(|option| option.get_long() == Some(field.name));
-    let option = option.ok_or_else(|| field.unknown(&fields_of_test(&options)))?;
+    let option = options.get_arguments().find(|option| option.get_long() == Some(field.name()));
+    let option = option.ok_or_else(|| unknown(field, &fields_of_test(&options)))?;
     let values = if !option.get_action().takes_values() {
-        let is_set = field.value.as_bool();
-        let is_set = is_set.ok_or_else(|| field.invalid("takes true or false, without quotes"))?;
-        words.extend(is_set.then(|| format!("--{}", field.name)));
+        let is_set = field.as_bool();
+        let is_set = is_set.ok_or_else(|| invalid(field, "takes true or false, without quotes"))?;
+        words.extend(is_set.then(|| format!("--{}", field.name())));
         Vec::new()
-    } else if ["allow", "require"].contains(&field.name) {
-        field.list()?.iter().flat_map(|values| values.split(',')).map(with_present_name).collect()
+    } else if ["allow", "require"].contains(&field.name()) {
+        list_of(field)?.iter().flat_map(|values| values.split(',')).map(with_present_name).collect()
     } else if matches!(option.get_action(), clap::ArgAction::Append) {
-        field.list()?
+        list_of(field)?
     } else {
-        vec![field.text()?]
+        vec![text_of(field)?]
     };
-    words.extend(values.iter().map(|it| format!("--{}={it}", field.name)));
+    words.extend(values.iter().map(|it| format!("--{}={it}", field.name())));
     let matches = options.try_get_matches_from(&*words);
     matches.and_then(|matches| Settings::from_arg_matches(&matches)).map_err(|error| {
         let rule = error.source().map_or("write a value".to_owned(), ToString::to_string);
-        field.invalid(&format!("is \"{:.100}\": {rule}", values.join(", ")))
+        invalid(field, &format!("is \"{:.100}\": {rule}", values.join(", ")))
     })
 }
 
@@ -487,9 +446,9 @@ description = "lock.toml"
             ("replay", "directory", 15, "which is no directory"),
         ] {
             let text = FILE.replace(from, to);
-            let (at, reason) = parse(&text, Path::new("")).unwrap_err();
-            assert!(reason.contains(message), "{to}: {reason}");
-            assert_eq!(text[..at].matches('\n').count() + 1, line, "{to}");
+            let error = parse(&text, Path::new("")).unwrap_err();
+            assert!(error.problem.contains(message), "{to}: {error}");
+            assert_eq!(error.line, line, "{to}");
         }
     }
 }
