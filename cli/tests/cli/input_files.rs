@@ -1,6 +1,6 @@
 //! Files as editors and shells save them read like clean ones; for others, the cause is named.
 
-use crate::files::{CHECK_EXPECTED, Files};
+use crate::files::{CHECK_EXPECTED, Files, released};
 
 /// A file of each format, and a command that reads it.
 const FORMATS: [(&str, &str); 6] = [
@@ -20,6 +20,50 @@ fn assert_refused(files: &Files, line: &str, expected: &[&str]) {
     let ended = files.run(line);
     assert_eq!((ended.code, ended.stderr.lines().count()), (2, 1), "{line}: {ended:?}");
     assert!(expected.iter().all(|part| ended.stderr.contains(part)), "{expected:?}: {ended:?}");
+}
+
+#[test]
+fn what_users_write_reads_the_same_with_a_byte_order_mark_crlf_or_utf16() {
+    let files = Files::new();
+    std::fs::create_dir(files.path().join("plans")).unwrap();
+    // Each command shows what it has read, and needs neither a server nor a long search.
+    let cases = [
+        ("1d794d2/redis-py.toml", "sim FILE --seeds 0..1", "TTL 8s"),
+        ("1d794d2/unexplained.log", "diagnose FILE", "FILE:"),
+        #[cfg(feature = "servers")]
+        ("files/plan.json", "replay FILE", "fails with two_holders"),
+        #[cfg(feature = "servers")]
+        (
+            "1d794d2/test-nodes.toml",
+            "test --replay FILE --nodes 2 -- true",
+            "the plan, which has 3",
+        ),
+        #[cfg(feature = "servers")]
+        ("d72e991/leasehold.toml", "test --project FILE other", "one of early, drops"),
+    ];
+    for (stored, line, expected) in cases {
+        let name = stored.rsplit('/').next().unwrap();
+        let result = |bytes: Vec<u8>| {
+            files.write(name, bytes);
+            let ended = files.run(&line.replace("FILE", name));
+            let output = format!("{}\n{}{}", ended.code, ended.stdout, ended.stderr);
+            // The speed of a simulation differs from run to run.
+            Vec::from_iter(output.lines().filter(|line| !line.contains("seeds/s"))).join("\n")
+        };
+        let text = std::fs::read_to_string(released(stored)).unwrap();
+        let clean = result(text.clone().into_bytes());
+        assert!(clean.contains(&expected.replace("FILE", name)), "{clean}");
+        let crlf = text.replace('\n', "\r\n");
+        let marked = format!("\u{feff}{crlf}");
+        for (form, bytes) in [
+            ("a byte order mark", format!("\u{feff}{text}").into_bytes()),
+            ("CRLF", crlf.into_bytes()),
+            ("UTF-16LE", utf16(&marked, u16::to_le_bytes)),
+            ("UTF-16BE", utf16(&marked, u16::to_be_bytes)),
+        ] {
+            assert_eq!(result(bytes), clean, "{name} with {form}");
+        }
+    }
 }
 
 #[test]
