@@ -362,7 +362,7 @@ impl Plan {
 }
 
 /// A plan with all that its replay needs, apart from the command.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlanFile {
     version: i64,
@@ -376,14 +376,16 @@ pub struct PlanFile {
     pub work: Option<String>,
     /// The value of `--for`.
     #[serde(default, rename = "for", deserialize_with = "positive_time")]
+    #[serde(serialize_with = "time_text", skip_serializing_if = "Option::is_none")]
     pub service_time: Option<Duration>,
     /// The default of `--patience` in the test that has found it, if that was longer than in real time.
     #[serde(default, deserialize_with = "positive_time")]
+    #[serde(serialize_with = "time_text", skip_serializing_if = "Option::is_none")]
     pub patience: Option<Duration>,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     skip: usize,
     /// The number of copies of the program.
-    #[serde(default = "one")]
+    #[serde(default = "one", skip_serializing_if = "is_one")]
     pub copies: usize,
     faults: Vec<Step>,
     schedule: Option<Table>,
@@ -391,6 +393,19 @@ pub struct PlanFile {
 
 fn one() -> usize {
     1
+}
+
+fn is_one(count: &usize) -> bool {
+    *count == 1
+}
+
+/// Whether a file can leave out a field with this value.
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+fn time_text<S: serde::Serializer>(time: &Option<Duration>, field: S) -> Result<S::Ok, S::Error> {
+    time.map(|time| humantime::format_duration(time).to_string()).serialize(field)
 }
 
 fn positive_time<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Duration>, D::Error> {
@@ -464,36 +479,9 @@ impl PlanFile {
 impl fmt::Display for PlanFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "# leasehold test --replay FILE -- COMMAND")?;
-        writeln!(f, "version = {}\nhazard = \"{}\"", self.version, self.hazard)?;
-        writeln!(f, "nodes = {}\nlock = {}", self.nodes, quoted(&self.lock))?;
-        if let Some(work) = &self.work {
-            writeln!(f, "work = {}", quoted(work))?;
-        }
-        if let Some(time) = self.service_time {
-            writeln!(f, "for = \"{}\"", humantime::format_duration(time))?;
-        }
-        if let Some(time) = self.patience {
-            writeln!(f, "patience = \"{}\"", humantime::format_duration(time))?;
-        }
-        if self.skip > 0 {
-            writeln!(f, "skip = {}", self.skip)?;
-        }
-        if self.copies > 1 {
-            writeln!(f, "copies = {}", self.copies)?;
-        }
-        let faults: Vec<String> = self.faults.iter().map(|step| format!("\"{step}\"")).collect();
-        writeln!(f, "faults = [{}]", faults.join(", "))?;
-        self.schedule.iter().try_for_each(|schedule| schedule.fmt(f))
+        let file = PlanFile { schedule: self.schedule.clone().map(Table::masked), ..self.clone() };
+        f.write_str(&toml::to_string(&file).map_err(|_| fmt::Error)?)
     }
-}
-
-pub(crate) fn quoted(text: &str) -> String {
-    let escaped = text.chars().map(|character| match character {
-        '"' | '\\' => format!("\\{character}"),
-        _ if character.is_control() => format!("\\u{:04x}", u32::from(character)),
-        _ => character.to_string(),
-    });
-    format!("\"{}\"", escaped.collect::<String>())
 }
 
 impl FromStr for PlanFile {

@@ -1,42 +1,40 @@
 //! A schedule in a plan file. Version 3 has a name for each kind of schedule, version 4 adds a list of rules,
 //! version 5 several instances and holds that overlap, and version 6 a hold among a copy's own threads.
 
-use std::fmt;
-
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::{CallId, Rule, Schedule, Target};
 use crate::log::quoting::masked;
 use crate::log::{Admission, Until};
-use crate::plan::quoted;
+use crate::plan::is_default;
 use crate::{Disturbance, Hazard};
 
 /// The action of a rule without a disturbance.
 const HOLD: &str = "hold";
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Table {
     order: Turns,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     other_leads: bool,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     starts_late: bool,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     outlasts_waiter: bool,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     own_instances: bool,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     overlaps_holds: bool,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     own_threads: bool,
     lost_keys: Option<Vec<String>>,
     /// These rules follow the hold in `order`, if that has one.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     rules: Vec<RuleTable>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Turns {
     Serial,
@@ -46,7 +44,7 @@ enum Turns {
     HoldReply(CallId),
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RuleTable {
     /// Counted from 1.
@@ -166,42 +164,19 @@ impl Table {
             _ => false,
         }
     }
-}
 
-impl fmt::Display for Table {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "\n[schedule]")?;
-        let fields = |CallId { server, request, number }: &CallId| {
-            let request = quoted(&masked(request));
-            format!("{{ server = {}, request = {request}, number = {number} }}", quoted(server))
-        };
-        match &self.order {
-            Turns::Serial => writeln!(f, "order = \"serial\""),
-            Turns::Lockstep => writeln!(f, "order = \"lockstep\""),
-            Turns::HoldAttempt => writeln!(f, "order = \"hold_attempt\""),
-            Turns::HoldRequest(id) => writeln!(f, "order.hold_request = {}", fields(id)),
-            Turns::HoldReply(id) => writeln!(f, "order.hold_reply = {}", fields(id)),
-        }?;
-        let flags = [
-            ("other_leads", self.other_leads),
-            ("starts_late", self.starts_late),
-            ("outlasts_waiter", self.outlasts_waiter),
-            ("own_instances", self.own_instances),
-            ("overlaps_holds", self.overlaps_holds),
-            ("own_threads", self.own_threads),
-        ];
-        for (name, _) in flags.iter().filter(|(_, is_set)| *is_set) {
-            writeln!(f, "{name} = true")?;
+    /// Without the secrets that its requests and keys may contain.
+    pub(crate) fn masked(mut self) -> Table {
+        if let Turns::HoldRequest(id) | Turns::HoldReply(id) = &mut self.order {
+            id.request = masked(&id.request);
         }
-        if let Some(keys) = &self.lost_keys {
-            let keys: Vec<String> = keys.iter().map(|key| quoted(&masked(key))).collect();
-            writeln!(f, "lost_keys = [{}]", keys.join(", "))?;
+        for rule in &mut self.rules {
+            rule.request.request = masked(&rule.request.request);
         }
-        for RuleTable { copy, request, at_reply, action } in &self.rules {
-            writeln!(f, "\n[[schedule.rules]]\ncopy = {copy}\nrequest = {}", fields(request))?;
-            writeln!(f, "at_reply = {at_reply}\naction = {}", quoted(action))?;
+        for key in self.lost_keys.iter_mut().flatten() {
+            *key = masked(key);
         }
-        Ok(())
+        self
     }
 }
 
@@ -263,14 +238,21 @@ at_reply = false
 action = "hold"
 "#;
 
+    /// Reads a plan and writes it, which must keep every field and value.
+    fn assert_written_again(text: &str) {
+        let file: PlanFile = text.parse().unwrap();
+        let written = PlanFile::new(file.hazard, 1, "", None, &file.plan()).to_string();
+        let fields = |text: &str| toml::from_str::<toml::Table>(text).unwrap();
+        assert_eq!(fields(&written), fields(text));
+    }
+
     #[test]
     fn rules_are_read_as_they_were_written_and_must_fit_their_order() {
         let hold = r#"order.hold_request = { server = "Redis", request = "DEL a", number = 1 }"#;
         let waiter = CRASH.replace("order = \"serial\"", hold).replace("copy = 1", "copy = 3");
         let waiter = waiter.replace("crash", "hold");
         for plan in [CRASH, &CRASH.replace("crash", "fail-requests"), &waiter, INSTANCES] {
-            let file: PlanFile = plan.parse().unwrap();
-            assert_eq!(PlanFile::new(file.hazard, 1, "", None, &file.plan()).to_string(), plan);
+            assert_written_again(plan);
         }
         for (plan, right, wrong) in [
             (CRASH, "crash", "crush"),
@@ -294,8 +276,7 @@ action = "hold"
 
     #[test]
     fn a_plan_is_read_as_it_was_written_and_must_fit_its_hazard() {
-        let file: PlanFile = PLAN.parse().unwrap();
-        assert_eq!(PlanFile::new(file.hazard, 1, "", None, &file.plan()).to_string(), PLAN);
+        assert_written_again(PLAN);
         for (right, wrong) in
             [("verify_failed", "no_ttl"), ("copies = 2", "copies = 1"), ("starts_late", "late")]
         {
