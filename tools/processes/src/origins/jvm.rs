@@ -1,11 +1,11 @@
 //! A JVM prints the stacks of its threads at SIGQUIT, and goes on.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use leasehold_program_tester::{Origin, Question};
 use rustix::process::Signal;
+use walkdir::{DirEntry, WalkDir};
 
 use super::inquiry::Inquiry;
 use super::only;
@@ -140,19 +140,20 @@ fn list_sources() -> Vec<PathBuf> {
         path.extension()
             .is_some_and(|it| ["java", "kt", "scala", "groovy"].iter().any(|known| it == *known))
     };
-    let mut folders = Vec::from_iter(std::env::current_dir());
+    let is_generated = |entry: &DirEntry| {
+        entry.is_hidden() || ["build", "target", "node_modules"].iter().any(|it| entry.file_name() == *it)
+    };
+    let Ok(root) = std::env::current_dir() else { return Vec::new() };
+    let walk = WalkDir::new(root).into_iter();
+    let mut folders = 0;
     let mut sources = Vec::new();
-    for index in 0..MAX_FOLDERS {
-        let Some(folder) = folders.get(index) else { break };
-        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-            let name = entry.file_name().to_string_lossy().into_owned();
-            let is_generated =
-                name.starts_with('.') || ["build", "target", "node_modules"].contains(&&*name);
-            if entry.file_type().is_ok_and(|kind| kind.is_dir()) && !is_generated {
-                folders.push(entry.path());
-            } else if is_source(&entry.path()) {
-                sources.push(entry.path());
-            }
+    for entry in walk.filter_entry(|entry| entry.depth() == 0 || !is_generated(entry)).flatten() {
+        folders += usize::from(entry.file_type().is_dir());
+        if folders > MAX_FOLDERS {
+            break;
+        }
+        if is_source(entry.path()) {
+            sources.push(entry.into_path());
         }
     }
     sources
