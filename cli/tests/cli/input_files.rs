@@ -31,7 +31,7 @@ fn what_users_write_reads_the_same_with_a_byte_order_mark_crlf_or_utf16() {
         ("1d794d2/redis-py.toml", "sim FILE --seeds 0..1", "TTL 8s"),
         ("1d794d2/unexplained.log", "diagnose FILE", "FILE:"),
         #[cfg(feature = "servers")]
-        ("files/plan.json", "replay FILE", "fails with two_holders"),
+        ("db5fa1c/plan.json", "replay FILE", "fails with two_holders"),
         #[cfg(feature = "servers")]
         (
             "1d794d2/test-nodes.toml",
