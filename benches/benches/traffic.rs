@@ -23,7 +23,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::{env, fs};
 
-use leasehold_benches::measure::status_of;
+use leasehold_benches::measure::Memory;
 use leasehold_benches::report;
 use leasehold_benches::table::{Row, Target, header, median};
 use leasehold_tests::{Server, now, signal};
@@ -118,7 +118,7 @@ fn job(load: Load, scale: usize) {
     let phase = Path::new(if has_lock { "learning" } else { "playing" });
     if !phase.exists() {
         let seconds = load.send(scale, &format!("{host}:{port}")).expect("all replies");
-        let megabytes = status_of(parent_id(), "VmHWM:") as f64 / 1e6;
+        let megabytes = Memory::of(parent_id()).peak as f64 / 1e6;
         fs::write(phase, format!("[{seconds}, {megabytes}]")).expect("a file");
     }
 }

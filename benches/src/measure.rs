@@ -1,11 +1,11 @@
 //! Measures the CPU time and the memory of this process and its children.
 
 use std::fmt;
-use std::fs;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Instant;
 
+use leasehold_proc_files as proc_files;
 use rustix::param::clock_ticks_per_second;
 use rustix::time::{ClockId, clock_gettime};
 
@@ -39,14 +39,14 @@ impl Measurement {
     /// Runs and measures `search`, which returns its numbers of distinct and of generated states.
     #[expect(clippy::disallowed_methods, reason = "a bench reads the clock")]
     pub fn of(search: impl FnOnce() -> (usize, usize)) -> Measurement {
-        let (before, cpu, wall) = (status("VmRSS:"), cpu_s(), Instant::now());
+        let (before, cpu, wall) = (Memory::own().resident, cpu_s(), Instant::now());
         let (unique, generated) = search();
         Measurement {
             unique,
             generated,
             cpu_s: cpu_s() - cpu,
             wall_s: wall.elapsed().as_secs_f64(),
-            rss_growth: status("VmHWM:").saturating_sub(before),
+            rss_growth: Memory::own().peak.saturating_sub(before),
         }
     }
 
@@ -91,26 +91,30 @@ pub fn cpu_s() -> f64 {
 
 /// Returns the CPU time of the child processes that have ended, in seconds.
 pub fn children_cpu_s() -> f64 {
-    let stat = fs::read_to_string("/proc/self/stat").expect("/proc/self/stat");
-    // The process name, in parentheses, may contain spaces. `cutime` and `cstime` are fields 16 and
-    // 17.
-    let (_, fields) = stat.rsplit_once(')').expect("a name in /proc/self/stat");
-    let ticks = fields.split_whitespace().skip(13).take(2);
-    let ticks: u64 = ticks.map(|field| field.parse::<u64>().expect("a number of ticks")).sum();
-    ticks as f64 / clock_ticks_per_second() as f64
+    let stat = proc_files::stat(&"self").expect("/proc/self/stat");
+    (stat.cutime + stat.cstime) as f64 / clock_ticks_per_second() as f64
 }
 
-/// Returns a memory size from `/proc/self/status`, in bytes.
-pub fn status(name: &str) -> usize {
-    status_of(std::process::id(), name)
+/// The resident memory of a process, in bytes.
+pub struct Memory {
+    /// What it has now.
+    pub resident: usize,
+    /// The most that it has had.
+    pub peak: usize,
 }
 
-/// Like [`status`], for any process.
-pub fn status_of(process: u32, name: &str) -> usize {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).expect("a process");
-    let line = status.lines().find_map(|line| line.strip_prefix(name));
-    let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<usize>().ok());
-    kib.expect("a size in KiB") * 1024
+impl Memory {
+    /// That of this process.
+    pub fn own() -> Memory {
+        Memory::of(std::process::id())
+    }
+
+    /// That of any process.
+    pub fn of(process: u32) -> Memory {
+        let status = proc_files::status(&process).expect("a process");
+        let bytes = |kib: Option<u64>| kib.expect("a size in KiB") as usize * 1024;
+        Memory { resident: bytes(status.vmrss), peak: bytes(status.vmhwm) }
+    }
 }
 
 #[cfg(test)]

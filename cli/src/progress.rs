@@ -1,28 +1,30 @@
 //! What long commands share: a clock, a progress bar, and a stop that keeps their results.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use indicatif::ProgressBar;
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::flag;
 
 use crate::layout::bar;
 
 /// Returns a flag that Ctrl-C and SIGTERM set. A second Ctrl-C ends the program at once.
 pub fn stop_on_signal() -> Arc<AtomicBool> {
     let stop = Arc::new(AtomicBool::new(false));
-    let flag = Arc::clone(&stop);
-    let handler = move || {
-        if flag.swap(true, Ordering::Relaxed) {
-            std::process::exit(130);
-        }
-    };
-    // Without a handler, the signal ends the program. Files are written atomically, so none is
-    // incomplete.
-    let _ = ctrlc::set_handler(handler);
+    set_on_interrupt(&stop);
     // A second SIGTERM must not hurry: `timeout` sends one to the process and one to its group.
-    let _ = signal_hook::flag::register(signal_hook::consts::SIGTERM, Arc::clone(&stop));
+    let _ = flag::register(SIGTERM, Arc::clone(&stop));
     stop
+}
+
+/// Lets Ctrl-C set a flag. If that is set already, Ctrl-C ends the program at once.
+pub(crate) fn set_on_interrupt(is_set: &Arc<AtomicBool>) {
+    // Without a handler, the signal ends the program. Files are written atomically, so none is
+    // incomplete. The actions run in this order.
+    let _ = flag::register_conditional_shutdown(SIGINT, 130, Arc::clone(is_set));
+    let _ = flag::register(SIGINT, Arc::clone(is_set));
 }
 
 /// The clock for progress bars, time limits and durations. No verdict depends on it.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use crate::measure::{cpu_s, status};
+use crate::measure::{Memory, cpu_s};
 
 /// The measurements of one turn of one client.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -81,7 +81,7 @@ pub struct Turn {
 
 impl Turn {
     pub fn begin() -> Turn {
-        Turn { resident: status("VmRSS:"), cpu_s: cpu_s(), started: now() }
+        Turn { resident: Memory::own().resident, cpu_s: cpu_s(), started: now() }
     }
 
     /// Whether the turn has lasted for `length`.
@@ -105,7 +105,7 @@ impl Turn {
             p50_us: percentile_us(0.5),
             p99_us: percentile_us(0.99),
             max_us: percentile_us(1.0),
-            rss_growth: status("VmHWM:").saturating_sub(self.resident) as f64,
+            rss_growth: Memory::own().peak.saturating_sub(self.resident) as f64,
             ..TurnStats::default()
         }
     }

@@ -2,33 +2,28 @@
 
 use std::time::Duration;
 
+use leasehold_processes::job::signals::Arrivals;
 use leasehold_test_servers::RigError;
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use rustix::process::Signal;
 use tokio::time::sleep;
 
 use crate::exit::Failure;
 
 /// The signals that end a command.
-pub(crate) struct Signals {
-    interrupt: Signal,
-    terminate: Signal,
-}
+pub(crate) struct Signals(Arrivals);
 
 impl Signals {
     /// From now on these signals do not end the process.
     pub(crate) fn new() -> Result<Signals, Failure> {
-        let catch =
-            |kind| signal(kind).map_err(|error| RigError::System { what: "signals", error });
-        let (interrupt, terminate) = (SignalKind::interrupt(), SignalKind::terminate());
-        Ok(Signals { interrupt: catch(interrupt)?, terminate: catch(terminate)? })
+        let arrivals = Arrivals::of(&[Signal::INT, Signal::TERM]);
+        Ok(Signals(arrivals.map_err(|error| RigError::System { what: "signals", error })?))
     }
 }
 
 /// Waits for a signal, or until the time is over.
 pub(crate) async fn wait(mut signals: Signals, duration: Duration) {
     tokio::select! {
-        _ = signals.interrupt.recv() => {}
-        _ = signals.terminate.recv() => {}
+        () = signals.0.next() => {}
         () = sleep(duration) => {}
     }
 }

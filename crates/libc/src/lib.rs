@@ -1,10 +1,12 @@
 //! Replaces `clock_gettime` and `getrandom` in a test program, for the threads that ask for it.
 //!
 //! Only the macro defines these symbols, so a program that merely links this crate keeps the real ones.
-//! This crate is internal to `leasehold`.
+//! The crate also has signal masks, which need unsafe code too. It is internal to `leasehold`.
 
 #[cfg(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64"))]
 pub mod replacements;
+#[cfg(unix)]
+pub mod signal_set;
 
 use std::cell::Cell;
 use std::time::Duration;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use leasehold_test_servers::procfs::Stat;
+use leasehold_proc_files::{self as proc_files, Schedstat, Stat};
 
 use crate::job::Job;
 
@@ -62,15 +62,16 @@ fn threads_of(processes: &[String]) -> BTreeMap<String, Thread> {
     while let Some(process) = unvisited.pop() {
         for thread in fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten()
         {
-            let read = |name| fs::read_to_string(thread.path().join(name)).unwrap_or_default();
             let id = thread.file_name().to_string_lossy().into_owned();
             if threads.contains_key(&id) {
                 break;
             }
-            let time = ready_time(&read("schedstat"));
-            let is_ready = Stat::read(format_args!("{process}/task/{id}")).is_some_and(is_ready);
+            let task = format!("{process}/task/{id}");
+            let time = proc_files::schedstat(&task).map_or(Duration::ZERO, ready_time);
+            let is_ready = proc_files::stat(&task).is_some_and(is_ready);
             threads.insert(id, Thread { time, is_ready });
-            unvisited.extend(read("children").split_whitespace().map(str::to_owned));
+            let children = fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+            unvisited.extend(children.split_whitespace().map(str::to_owned));
         }
     }
     threads
@@ -80,11 +81,10 @@ fn is_any_ready(threads: &BTreeMap<String, Thread>) -> bool {
     threads.values().any(|thread| thread.is_ready)
 }
 
-fn ready_time(schedstat: &str) -> Duration {
-    // Waiting for a CPU, the second field, takes no virtual time.
-    let count = if leasehold_virtual_time::is_on() { 1 } else { 2 };
-    let fields = schedstat.split_whitespace().take(count);
-    Duration::from_nanos(fields.filter_map(|field| field.parse::<u64>().ok()).sum())
+fn ready_time(schedstat: Schedstat) -> Duration {
+    // Waiting for a CPU takes no virtual time.
+    let waited = if leasehold_virtual_time::is_on() { 0 } else { schedstat.run_delay };
+    Duration::from_nanos(schedstat.sum_exec_runtime + waited)
 }
 
 /// Whether it runs, or waits for a CPU or the disk.

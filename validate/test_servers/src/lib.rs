@@ -7,13 +7,11 @@
 //! - [`Replica`]: a replica whose replication can be interrupted.
 //! - [`Proxy`]: a TCP proxy that injects network faults between clients and a server.
 //! - [`processes`]: child processes that end with their parent.
-//! - [`procfs`]: the state of any process.
 
 mod clock;
 mod connection;
 mod error;
 pub mod processes;
-pub mod procfs;
 mod program;
 pub mod proxy;
 mod replica;

@@ -10,7 +10,6 @@ use std::{io, thread};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::now;
-use crate::procfs::Stat;
 
 /// How often to check whether a process has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -40,7 +39,7 @@ impl Process {
 
     /// Whether the process is stopped by SIGSTOP.
     pub fn is_stopped(&self) -> bool {
-        Stat::read(self.id()).is_some_and(|stat| stat.state == 'T')
+        leasehold_proc_files::stat(&self.id()).is_some_and(|stat| stat.state == 'T')
     }
 
     /// The exit status, or `None` while the process is running.

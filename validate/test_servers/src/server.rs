@@ -278,7 +278,7 @@ mod tests {
         test.wait().unwrap();
         let server = server().unwrap();
         // A dead server may remain as a zombie process.
-        let dead = || crate::procfs::Stat::read(&server).is_none_or(|stat| stat.state == 'Z');
+        let dead = || leasehold_proc_files::stat(&server).is_none_or(|stat| stat.state == 'Z');
         assert!(eventually(dead));
     }
 

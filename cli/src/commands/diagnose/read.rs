@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use indicatif::ProgressFinish;
 use leasehold_history::Options;
@@ -13,11 +14,12 @@ use super::source::{Source, is_stdin, name};
 use crate::exit::{Failure, print_warning};
 use crate::input::InputKind;
 use crate::layout::bar;
+use crate::progress::set_on_interrupt;
 
 /// In a directory, these are no logs, although they may quote records.
 const DOCUMENTS: [&str; 4] = ["html", "md", "svg", "toml"];
 
-static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
+static IS_INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
 /// The log with which the tutorial begins.
 pub(super) fn example(options: Options) -> Reading {
@@ -109,13 +111,15 @@ fn size(path: &Path) -> Option<u64> {
 
 /// Ctrl-C is how `redis-cli monitor | leasehold diagnose -` ends, and the verdict comes after it.
 fn outlive_first_interrupt() {
-    // Without the handler, Ctrl-C only has its usual effect.
-    let _ = ctrlc::set_handler(|| {
-        if IS_INTERRUPTED.swap(true, Ordering::Relaxed) {
-            std::process::exit(130);
-        }
-        print_warning("waiting for the end of the input; press Ctrl-C again to quit");
-    });
+    set_on_interrupt(&IS_INTERRUPTED);
+    // A handler cannot print, and only Unix lets a thread wait for a signal.
+    #[cfg(unix)]
+    if let Ok(mut signals) = signal_hook::iterator::Signals::new([signal_hook::consts::SIGINT]) {
+        std::thread::spawn(move || {
+            signals.forever().next();
+            print_warning("waiting for the end of the input; press Ctrl-C again to quit");
+        });
+    }
 }
 
 fn invalid(name: String, reason: impl Into<String>) -> Failure {

@@ -12,7 +12,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fmt, mem, panic, thread};
 
-use nix::sys::signal::SigSet;
+use leasehold_libc::signal_set::SignalSet;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::Identity;
@@ -126,7 +126,7 @@ fn change_queue(change: impl FnOnce(&mut Queue)) {
 
 fn write_queue() {
     // Otherwise, under `stty tostop`, a write from the background would suspend `run` and the job.
-    let _ = SigSet::all().thread_block();
+    SignalSet::all().block();
     loop {
         let queue = QUEUE_CHANGED.wait_while(lock_queue(), |queue| queue.lines.is_empty());
         let next = queue.unwrap_or_else(PoisonError::into_inner).lines.pop_front();

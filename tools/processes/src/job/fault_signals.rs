@@ -5,26 +5,25 @@
 
 use std::{io, thread};
 
-use nix::sys::signal::{SigSet, Signal};
+use leasehold_libc::signal_set::SignalSet;
+use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
 use tokio::sync::mpsc::UnboundedSender;
 
-fn signals() -> SigSet {
-    use Signal::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
-    [SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP].into_iter().collect()
+fn signals() -> SignalSet {
+    SignalSet::of(&[SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP])
 }
 
 /// Sends the number of each such signal to `numbers`. Call it before other threads that do not
 /// block them are started.
 pub(super) fn listen(numbers: UnboundedSender<i32>) -> io::Result<()> {
-    signals().thread_block()?;
+    signals().block();
     let forward = move || {
-        while signals().wait().is_ok_and(|signal| numbers.send(signal as i32).is_ok()) {}
+        while signals().wait().is_ok_and(|number| numbers.send(number).is_ok()) {}
     };
     thread::Builder::new().name("fault signals".to_owned()).spawn(forward).map(drop)
 }
 
 /// Unblocks them in this thread, before it starts the command, which would inherit the mask.
 pub(super) fn unblock() {
-    // This fails only for invalid arguments.
-    let _ = signals().thread_unblock();
+    signals().unblock();
 }

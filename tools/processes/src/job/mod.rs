@@ -19,8 +19,8 @@ use rustix::process::{
     Pid, Signal, WaitOptions, getpgrp, getpid, kill_process, kill_process_group,
     test_kill_process_group, wait,
 };
-use tokio::signal::unix::{self, SignalKind};
 
+use signals::Arrivals;
 use tree::Entry;
 
 /// The running command and its descendants.
@@ -28,7 +28,7 @@ pub struct Job {
     command: Pid,
     /// Set when the command has ended. Its id may then be reused.
     status: Option<ExitStatus>,
-    child_ended: unix::Signal,
+    child_ended: Arrivals,
     /// Whether the command has its own process group. On a terminal it has not, because it could
     /// not read from the terminal.
     leads_group: bool,
@@ -48,7 +48,7 @@ impl Job {
         prepare: impl Fn(&mut Command) -> io::Result<()>,
     ) -> io::Result<Job> {
         let (program, arguments) = command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
-        let child_ended = unix::signal(SignalKind::child())?;
+        let child_ended = Arrivals::of(&[Signal::CHILD])?;
         let adopts_orphans = tree::adopt_orphans();
         let has_other_children = getpid().is_init() || reap();
         // Where only a group can reach the descendants, that matters more than prompts on /dev/tty.
@@ -91,7 +91,7 @@ impl Job {
             if let Some(status) = self.status {
                 return status;
             }
-            self.child_ended.recv().await;
+            self.child_ended.next().await;
         }
     }
 

@@ -1,14 +1,13 @@
-//! The signals that `run` receives.
+//! The signals that this process receives.
 
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
-use leasehold_test_servers::procfs::Status;
-use nix::libc;
+use leasehold_proc_files as proc_files;
 use rustix::process::Signal;
 use signal_hook::iterator::backend::SignalDelivery;
-use signal_hook::iterator::exfiltrator::WithRawSiginfo;
+use signal_hook::iterator::exfiltrator::{SignalOnly, WithRawSiginfo};
 use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
@@ -66,6 +65,24 @@ impl Received {
     }
 }
 
+/// Wakes a task when one of some signals arrives, even if it was ignored before.
+pub struct Arrivals(SignalDelivery<UnixStream, SignalOnly>);
+
+impl Arrivals {
+    /// Starts to listen. From now on these signals no longer end this process.
+    pub fn of(signals: &[Signal]) -> io::Result<Arrivals> {
+        let (read, write) = UnixStream::pair()?;
+        let numbers = signals.iter().map(|signal| signal.as_raw());
+        SignalDelivery::with_pipe(read, write.into_std()?, SignalOnly, numbers).map(Arrivals)
+    }
+
+    /// Waits until a signal has arrived since the last call. This is cancel safe.
+    pub async fn next(&mut self) {
+        // Each signal writes a byte. Both ends belong to the delivery, so the socket stays open.
+        let _ = self.0.get_read_mut().read(&mut [0; 64]).await;
+    }
+}
+
 /// The signals that would end or suspend this process. Those that were ignored when it started, as
 /// with `nohup`, remain ignored.
 pub struct Signals {
@@ -73,19 +90,19 @@ pub struct Signals {
     pending: VecDeque<Received>,
     /// Closed until [`add_faults`](Self::add_faults).
     faults: UnboundedReceiver<i32>,
-    /// That of this process before it had any of these handlers.
-    first_status: Status,
+    /// The mask of the signals that this process ignored before it had any of these handlers.
+    ignored: u64,
 }
 
 impl Signals {
     /// Starts to listen. From now on these signals no longer end this process.
     pub fn listen() -> io::Result<Signals> {
-        let first_status = Status::read("self");
+        let ignored = proc_files::status(&"self").map_or(0, |status| status.sigign);
         let (read, write) = UnixStream::pair()?;
         let write = write.into_std()?;
         let delivery = SignalDelivery::with_pipe(read, write, WithRawSiginfo, [0_i32; 0])?;
         let faults = mpsc::unbounded_channel().1;
-        let signals = Signals { delivery, pending: VecDeque::new(), faults, first_status };
+        let signals = Signals { delivery, pending: VecDeque::new(), faults, ignored };
         signals.add(&ENDING)?;
         signals.add(&USER_DEFINED)?;
         for number in fatal_signals() {
@@ -161,6 +178,6 @@ impl Signals {
     }
 
     fn is_ignored(&self, number: i32) -> bool {
-        self.first_status.has_signal("SigIgn", number)
+        proc_files::has_signal(self.ignored, number)
     }
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::{fmt, fs, iter};
 
-use leasehold_test_servers::procfs::{Stat, Status};
+use leasehold_proc_files as proc_files;
 use rustix::process::{Pid, Signal, getpid, kill_process, test_kill_process};
 
 /// A row of the process table.
@@ -22,8 +22,15 @@ pub struct Entry {
 
 impl Entry {
     fn read(id: Pid) -> Option<Entry> {
-        let Stat { name, parent, group, cpu_ticks, .. } = Stat::read(id)?;
-        Some(Entry { id, parent: positive_id(parent), group: positive_id(group), cpu_ticks, name })
+        let stat = proc_files::stat(&id)?;
+        Some(Entry {
+            id,
+            // A parent or a group outside this namespace has the id 0.
+            parent: positive_id(stat.ppid),
+            group: positive_id(stat.pgrp),
+            cpu_ticks: (stat.utime + stat.stime).saturating_add_signed(stat.cutime + stat.cstime),
+            name: stat.comm,
+        })
     }
 
     /// Whether the environment that the process started with contains `text`.
@@ -96,7 +103,7 @@ pub fn may_descend_from(id: Pid) -> bool {
 
 /// Whether a process has been sent this signal, and has not handled it yet.
 pub(crate) fn is_pending(id: Pid, signal: Signal) -> bool {
-    Status::read(id).has_signal("ShdPnd", signal.as_raw())
+    proc_files::status(&id).is_some_and(|it| proc_files::has_signal(it.shdpnd, signal.as_raw()))
 }
 
 /// Sends a signal to each of them that still exists.

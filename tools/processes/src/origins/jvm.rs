@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use leasehold_proc_files::has_signal;
 use leasehold_program_tester::{Origin, Question};
 use rustix::process::Signal;
 use walkdir::{DirEntry, WalkDir};
@@ -35,8 +36,8 @@ pub(super) struct Sources(Option<Vec<PathBuf>>);
 
 /// With `-Xrs`, a JVM does not catch the signal, and would end.
 pub(super) fn runs(sender: &Sender) -> bool {
-    sender.status(sender.process).has_signal("SigCgt", Signal::QUIT.as_raw())
-        && sender.read("maps").contains("/libjvm.so")
+    let caught = sender.status(sender.process).map_or(0, |status| status.sigcgt);
+    has_signal(caught, Signal::QUIT.as_raw()) && sender.read("maps").contains("/libjvm.so")
 }
 
 pub(super) async fn origin(inquiry: &Inquiry, sender: &Sender, sources: &mut Sources) -> Found {
@@ -79,9 +80,8 @@ fn thread(text: &str) -> Option<(u32, Vec<&str>)> {
 }
 
 /// How often a thread has fallen asleep, if it sleeps now.
-fn naps(sender: &Sender, thread: u32) -> Option<String> {
-    sender.status(thread).field("State").filter(|state| state.starts_with('S'))?;
-    sender.status(thread).field("voluntary_ctxt_switches").map(str::to_owned)
+fn naps(sender: &Sender, thread: u32) -> Option<u64> {
+    sender.status(thread).filter(|status| status.state.starts_with('S'))?.voluntary_ctxt_switches
 }
 
 /// The folders on the class path. Libraries come as archives.

@@ -5,8 +5,8 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use leasehold_proc_files::{self as proc_files, Status};
 use leasehold_program_tester::Ports;
-use leasehold_test_servers::procfs::Status;
 use rustix::process::Pid;
 use tokio::time::sleep;
 
@@ -74,16 +74,15 @@ impl Sender {
         files.filter_map(|file| file.file_name().to_str()?.parse().ok())
     }
 
-    pub(super) fn status(&self, thread: impl std::fmt::Display) -> Status {
-        Status::read(format_args!("{}/task/{thread}", self.process))
+    pub(super) fn status(&self, thread: impl std::fmt::Display) -> Option<Status> {
+        proc_files::status(&format_args!("{}/task/{thread}", self.process))
     }
 
     /// Lets the process come to rest, and returns the thread that waits for this connection alone, if there is one.
     pub(super) async fn waiting_thread(&self) -> Option<u32> {
         let look = || {
-            let is_awake = |thread| {
-                self.status(thread).field("State").is_some_and(|state| !state.starts_with('S'))
-            };
+            let is_awake =
+                |thread| self.status(thread).is_some_and(|status| !status.state.starts_with('S'));
             let is_at_rest = !self.list("task").any(is_awake);
             let waiter = only(self.list("task").filter(|thread| self.is_awaited_by(*thread)));
             (waiter.is_some() || is_at_rest).then_some(waiter)

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use libc::*;
-use nix::unistd::Pid;
 
-use super::syscall::read_memory;
+use super::kernel::{Pid, read_memory};
 
 /// The calls that block on the file in their first argument.
 const ON_ONE_FILE: [c_long; 11] = [

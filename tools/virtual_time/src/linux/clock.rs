@@ -5,9 +5,8 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::{io, mem, ptr};
 
 use libc::{CLOCK_BOOTTIME, CLOCK_MONOTONIC, CLOCK_REALTIME, clockid_t};
-use nix::errno::Errno;
-use nix::time::ClockId;
 
+use super::kernel::{checked, last_error};
 use crate::Guard;
 
 /// Nanoseconds. An instant is a reading of the monotonic clock.
@@ -39,7 +38,10 @@ pub(super) struct Clock {
 
 /// Reads a clock of the system. The CPU clock of a process that has ended reads 0.
 pub(super) fn real(id: clockid_t) -> Nanos {
-    ClockId::from_raw(id).now().map_or(0, |time| time.tv_sec() * SECOND + time.tv_nsec())
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `time` outlives the call.
+    unsafe { libc::clock_gettime(id, &mut time) };
+    time.tv_sec * SECOND + time.tv_nsec
 }
 
 impl Clock {
@@ -57,9 +59,9 @@ impl Clock {
         });
         // SAFETY: the segment is new, aligned to a page, large enough, and never detached.
         unsafe {
-            let segment =
-                Errno::result(libc::shmget(libc::IPC_PRIVATE, size_of::<Clock>(), 0o600))?;
-            let address = Errno::result(libc::shmat(segment, ptr::null(), 0));
+            let segment = checked(libc::shmget(libc::IPC_PRIVATE, size_of::<Clock>(), 0o600))?;
+            let address = libc::shmat(segment, ptr::null(), 0);
+            let address = if address as isize == -1 { Err(last_error()) } else { Ok(address) };
             // Linux removes the segment with its last process, and lets others attach it until then.
             libc::shmctl(segment, libc::IPC_RMID, ptr::null_mut());
             let clock = address?.cast::<Clock>();

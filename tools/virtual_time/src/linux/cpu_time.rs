@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use nix::time::ClockId;
-use nix::unistd::Pid;
+use libc::clockid_t;
 
 use super::clock::{MILLISECOND, Nanos, real};
+use super::kernel::{Pid, cpu_clock};
 use super::thread::Thread;
 
 /// The most CPU time that counts at once. If the machine has kept the tracer waiting, more would make timers late.
@@ -13,7 +13,7 @@ pub(super) const LONGEST_STEP: Nanos = 10 * MILLISECOND;
 
 /// The CPU clock of each process, and its last reading. That is cheap, and tells whose threads have run.
 #[derive(Default)]
-pub(super) struct CpuTime(BTreeMap<Pid, (ClockId, Nanos)>);
+pub(super) struct CpuTime(BTreeMap<Pid, (clockid_t, Nanos)>);
 
 impl CpuTime {
     /// Moves each thread on by the CPU time that it has used since the last call, which was at `since`. Returns the
@@ -30,12 +30,12 @@ impl CpuTime {
         self.0.retain(|id, _| threads.contains_key(id));
         for (id, thread) in threads.iter() {
             if *id == thread.process && !self.0.contains_key(id) {
-                self.0.extend(ClockId::pid_cpu_clock_id(*id).map(|clock| (*id, (clock, 0))));
+                self.0.extend(cpu_clock(*id).map(|clock| (*id, (clock, 0))));
             }
         }
         let mut furthest = None;
         for (process, (clock, last)) in &mut self.0 {
-            let reading = real(clock.as_raw());
+            let reading = real(*clock);
             let of_process = reading - std::mem::replace(last, reading);
             if of_process <= 0 {
                 continue;

@@ -2,7 +2,8 @@
 //!
 //! The `clock` is a page that all processes share, and `vdso` lets them read it without a system call. The `filter`
 //! stops a thread at each call that concerns time, and the `tracer` passes that on to `waits`, `reads`, `timers`,
-//! `socket_timeouts` or `peers`. `pace` moves the clock, by jumps and by `cpu_time`.
+//! `socket_timeouts` or `peers`. `pace` moves the clock, by jumps and by `cpu_time`. `kernel` has the
+//! calls on other threads that `rustix` lacks.
 
 mod awaited;
 mod channel;
@@ -10,6 +11,7 @@ mod clock;
 mod counter;
 mod cpu_time;
 mod filter;
+mod kernel;
 mod pace;
 mod peers;
 mod reads;
@@ -28,9 +30,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use std::{fs, io};
 
-use nix::sys::signal::{Signal, kill};
-use nix::sys::wait::waitpid;
-use nix::unistd::{ForkResult, fork};
+use rustix::process::{Pid, Signal, WaitOptions, set_parent_process_death_signal};
 
 use crate::{Guard, Hindrance, Refusal, Unavailable};
 use channel::{Channel, Notice};
@@ -60,20 +60,20 @@ pub fn enter() -> Result<(), Unavailable> {
     let patch = Patch::prepare().map_err(forbidden("reading the vDSO"))?;
     let (of_child, of_tracer) = UnixDatagram::pair().map_err(forbidden("a pair of sockets"))?;
     // SAFETY: no other thread exists that could hold a lock.
-    match unsafe { fork() }.map_err(forbidden("a further process"))? {
-        ForkResult::Child => {
+    match kernel::checked(unsafe { libc::fork() }).map_err(forbidden("a further process"))? {
+        0 => {
             // Until this process is traced, nothing else would end it with its parent.
-            rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
-                .map_err(forbidden("prctl"))?;
+            set_parent_process_death_signal(Some(Signal::KILL)).map_err(forbidden("prctl"))?;
             of_child.recv(&mut [0]).map_err(forbidden("a pair of sockets"))?;
             filter::install().map_err(forbidden("a seccomp filter"))?;
             ENTERED.get_or_init(|| (clock, of_child));
             Ok(())
         }
-        ForkResult::Parent { child } => {
+        child => {
             let tracer = Tracer::attach(child, clock, patch, Channel::new(of_tracer));
             let tracer = tracer.inspect_err(|_| {
-                let _ = kill(child, Signal::SIGKILL).and_then(|()| waitpid(child, None));
+                kernel::kill(child, Signal::KILL);
+                let _ = rustix::process::waitpid(Pid::from_raw(child), WaitOptions::empty());
             })?;
             let code = pace::run(tracer);
             // SAFETY: this only ends the process. Buffers and exit handlers belong to the child.

@@ -1,21 +1,21 @@
 //! The tracer's loop, which moves the clock and wakes the threads whose time has come.
 
+use std::num::NonZero;
 use std::ptr;
 use std::sync::atomic::Ordering::SeqCst;
 
+use leasehold_libc::signal_set::SignalSet;
+use leasehold_proc_files::status;
 use libc::{CLOCK_MONOTONIC, c_int};
-use nix::sys::signal::{SigSet, Signal};
-use nix::sys::time::TimeSpec;
-use nix::sys::{prctl, ptrace};
-use nix::unistd::Pid;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::channel::Notice;
 use super::clock::{MICROSECOND, MILLISECOND, Nanos, SECOND, real};
 use super::cpu_time::{CpuTime, LONGEST_STEP};
+use super::kernel::{self, Pid};
 use super::socket_timeouts::SocketTimeouts;
 use super::syscall::FOREVER;
-use super::thread::{Activity, State, Thread, status};
+use super::thread::{Activity, State, Thread};
 use super::tracer::Tracer;
 use crate::{Guard, Hindrance};
 
@@ -51,10 +51,10 @@ struct Pace {
 
 /// Returns the exit code of the process that has entered virtual time.
 pub(super) fn run(tracer: Tracer) -> c_int {
-    let stops = SigSet::from(Signal::SIGCHLD);
-    // Without these three, the tracer is only slower, or refuses a program with hundreds of threads.
-    let _ = stops.thread_block();
-    let _ = prctl::set_timerslack(1);
+    let stops = SignalSet::of(&[libc::SIGCHLD]);
+    stops.block();
+    // Without these two, the tracer is only slower, or refuses a program with hundreds of threads.
+    let _ = rustix::thread::set_current_timer_slack(Some(NonZero::<u64>::MIN));
     let maximum = getrlimit(Resource::Nofile).maximum;
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 
@@ -90,10 +90,9 @@ pub(super) fn run(tracer: Tracer) -> c_int {
             pause = LONGEST_PAUSE;
         }
         let began = real(CLOCK_MONOTONIC);
+        let timeout = libc::timespec { tv_sec: 0, tv_nsec: pause };
         // SAFETY: both arguments outlive the call, and the third may be null.
-        unsafe {
-            libc::sigtimedwait(stops.as_ref(), ptr::null_mut(), TimeSpec::new(0, pause).as_ref())
-        };
+        unsafe { libc::sigtimedwait(stops.as_ref(), ptr::null_mut(), &timeout) };
         if let (Situation::AwaitsOutside(hindrance), false) = (situation, has_woken) {
             let time = (real(CLOCK_MONOTONIC) - began).min(LONGEST_STEP);
             pace.advance_to(now + time);
@@ -207,7 +206,7 @@ impl Pace {
                 thread.is_interrupted = true;
                 self.suspect = Some(*id);
                 // This fails only for a thread that has been killed.
-                let _ = ptrace::interrupt(*id);
+                let _ = kernel::interrupt(*id);
             }
         }
         true
@@ -225,7 +224,7 @@ fn look_at(id: Pid, thread: &mut Thread, timeouts: &SocketTimeouts, now: Nanos) 
     let Activity::Blocked(number, file) = activity else { return activity };
     match (timeouts.of(id, number, file), &thread.state) {
         (Some(timeout), State::Free | State::Interrupted { .. } | State::OnSocket { .. }) => {
-            let sleeps = status(id, "voluntary_ctxt_switches", 10);
+            let sleeps = status(&id).and_then(|status| status.voluntary_ctxt_switches);
             let due = match thread.state {
                 State::OnSocket { due, sleeps: before } if before.is_none() || before == sleeps => {
                     due

@@ -10,10 +10,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use libc::c_long;
-use nix::errno::Errno;
-use nix::unistd::Pid;
+use rustix::io::Errno;
 
 use super::awaited;
+use super::kernel::{Pid, Result};
 use super::syscall::{Action, Syscall};
 use super::thread::{Thread, socket_of};
 use crate::Reason;
@@ -64,9 +64,9 @@ impl Peers {
         call: &Syscall,
         process: Pid,
         permission: Permission,
-    ) -> nix::Result<Action> {
+    ) -> Result<Action> {
         let file = call.arguments()[0];
-        let socket = socket_of(call.thread, file).ok_or(Errno::ENOTSOCK)?;
+        let socket = socket_of(call.thread, file).ok_or(Errno::NOTSOCK)?;
         let opens = [libc::SYS_listen, libc::SYS_connect].contains(&call.number());
         if opens && is_tcp(call) && self.undelayed.insert(socket) {
             // Nagle's algorithm waits for a timer of the kernel. Accepted sockets inherit the option. Its value can be
@@ -103,7 +103,7 @@ impl Peers {
     }
 
     /// Notes the Unix socket that `bind` has just made.
-    pub(super) fn add(&mut self, call: &Syscall) -> nix::Result<()> {
+    pub(super) fn add(&mut self, call: &Syscall) -> Result<()> {
         self.inside.extend(address(call)?.filter(|it| matches!(it, Address::Unix(_))));
         Ok(())
     }
@@ -138,7 +138,7 @@ impl Peers {
 }
 
 /// Answers `setsockopt` for `TCP_NODELAY`, which stays on.
-pub(super) fn keep_undelayed(call: &Syscall) -> nix::Result<Action> {
+pub(super) fn keep_undelayed(call: &Syscall) -> Result<Action> {
     Ok(if call.read_int(call.arguments()[3])? == 0 { Action::Return(0) } else { Action::Run })
 }
 
@@ -151,7 +151,7 @@ pub(super) fn is_tcp(call: &Syscall) -> bool {
 }
 
 /// The address in a call. `None` if it has none, or one of the kernel, or a path that does not exist.
-fn address(call: &Syscall) -> nix::Result<Option<Address>> {
+fn address(call: &Syscall) -> Result<Option<Address>> {
     let [_, second, third, _, fifth, sixth] = call.arguments();
     let (pointer, length) = match call.number() {
         libc::SYS_sendto => (fifth, sixth),
@@ -190,7 +190,8 @@ fn listeners_at(peer: SocketAddr) -> impl Iterator<Item = u64> {
     let port = format!(":{:04X}", peer.port());
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(File::open);
     let rows = tables.flat_map(|table| {
-        let rows = BufReader::with_capacity(256, table).lines().map_while(Result::ok).skip(1);
+        let rows =
+            BufReader::with_capacity(256, table).lines().map_while(std::io::Result::ok).skip(1);
         rows.take_while(|row| row.split_whitespace().nth(3) == Some(LISTENS))
     });
     rows.filter_map(move |row| {

@@ -1,9 +1,10 @@
 //! The calls that read a clock without the vDSO.
 
 use libc::{CLOCK_MONOTONIC, CLOCK_REALTIME, c_long};
-use nix::errno::Errno;
+use rustix::io::Errno;
 
 use super::clock::{Clock, MICROSECOND, Nanos, SECOND, real};
+use super::kernel::Result;
 use super::syscall::{Action, Syscall};
 
 pub(super) const CALLS: [c_long; 5] = [
@@ -17,9 +18,9 @@ pub(super) const CALLS: [c_long; 5] = [
 /// The unit of `times`.
 const TICK: Nanos = SECOND / 100;
 
-pub(super) fn begin(call: &Syscall, clock: &Clock) -> nix::Result<Action> {
+pub(super) fn begin(call: &Syscall, clock: &Clock) -> Result<Action> {
     let [first, second, ..] = call.arguments();
-    let read = |id| clock.read(id).ok_or(Errno::EINVAL);
+    let read = |id| clock.read(id).ok_or(Errno::INVAL);
     match call.number() {
         libc::SYS_clock_gettime => call.write_time(second, 1, read(first as i32)?)?,
         libc::SYS_gettimeofday => {
@@ -36,7 +37,7 @@ pub(super) fn begin(call: &Syscall, clock: &Clock) -> nix::Result<Action> {
 }
 
 /// Corrects the time among the other results of `times` or `sysinfo`.
-pub(super) fn end(call: Syscall, clock: &Clock) -> nix::Result<()> {
+pub(super) fn end(call: Syscall, clock: &Clock) -> Result<()> {
     if call.number() == libc::SYS_times {
         return call.finish(clock.now() / TICK);
     }

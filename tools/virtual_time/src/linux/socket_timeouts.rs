@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 
 use libc::{c_int, c_long};
-use nix::errno::Errno;
-use nix::unistd::Pid;
+use rustix::io::Errno;
 
 use super::clock::{MICROSECOND, Nanos};
+use super::kernel::{Pid, Result};
 use super::syscall::{Action, Syscall};
 use super::thread::socket_of;
 
@@ -32,16 +32,16 @@ pub(super) struct SocketTimeouts(BTreeMap<(u64, Direction), Nanos>);
 
 impl SocketTimeouts {
     /// Answers `setsockopt` or `getsockopt` for one of the [`OPTIONS`].
-    pub(super) fn begin(&mut self, call: &Syscall) -> nix::Result<Action> {
+    pub(super) fn begin(&mut self, call: &Syscall) -> Result<Action> {
         const SIZE: c_int = size_of::<libc::timeval>() as c_int;
         let [file, _, option, value, size, _] = call.arguments();
         let known = OPTIONS.iter().find(|(known, _)| *known == option as c_int);
         let key = socket_of(call.thread, file).zip(known.map(|(_, direction)| *direction));
-        let key = key.ok_or(Errno::ENOTSOCK)?;
+        let key = key.ok_or(Errno::NOTSOCK)?;
         let is_read = call.number() == libc::SYS_getsockopt;
         let given_size = if is_read { call.read_int(size)? } else { size as c_int };
         if given_size < SIZE {
-            return Err(Errno::EINVAL);
+            return Err(Errno::INVAL);
         }
         if is_read {
             call.write_time(value, MICROSECOND, self.0.get(&key).copied().unwrap_or(0))?;

@@ -1,14 +1,10 @@
 //! A system call at which a thread has stopped: its arguments, its memory and its result.
 
-use std::io::{IoSlice, IoSliceMut};
-
 use libc::{c_long, user_regs_struct};
-use nix::errno::Errno;
-use nix::sys::ptrace;
-use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
-use nix::unistd::Pid;
+use rustix::io::Errno;
 
 use super::clock::{Nanos, SECOND};
+use super::kernel::{self, Pid, Result};
 use super::waits::Wait;
 use crate::Reason;
 
@@ -37,12 +33,6 @@ impl Action {
     }
 }
 
-pub(super) fn read_memory(thread: Pid, address: u64, bytes: &mut [u8]) -> nix::Result<()> {
-    let remote = RemoteIoVec { base: address as usize, len: bytes.len() };
-    let length = process_vm_readv(thread, &mut [IoSliceMut::new(bytes)], &[remote])?;
-    (length == remote.len).then_some(()).ok_or(Errno::EFAULT)
-}
-
 #[derive(Clone, Copy)]
 pub(super) struct Syscall {
     pub(super) thread: Pid,
@@ -50,8 +40,8 @@ pub(super) struct Syscall {
 }
 
 impl Syscall {
-    pub(super) fn of(thread: Pid) -> nix::Result<Syscall> {
-        Ok(Syscall { thread, registers: ptrace::getregs(thread)? })
+    pub(super) fn of(thread: Pid) -> Result<Syscall> {
+        Ok(Syscall { thread, registers: kernel::registers(thread)? })
     }
 
     pub(super) fn number(&self) -> c_long {
@@ -79,60 +69,59 @@ impl Syscall {
     }
 
     /// Gives the thread these registers.
-    pub(super) fn store(&self) -> nix::Result<()> {
-        ptrace::setregs(self.thread, self.registers)
+    pub(super) fn store(&self) -> Result<()> {
+        kernel::set_registers(self.thread, &self.registers)
     }
 
     /// Gives the thread these registers and a result, after its call has run.
-    pub(super) fn finish(mut self, result: i64) -> nix::Result<()> {
+    pub(super) fn finish(mut self, result: i64) -> Result<()> {
         self.registers.rax = result as u64;
         self.store()
     }
 
     /// Skips a call that is about to run, and gives the thread these registers and a result instead.
-    pub(super) fn skip(mut self, result: i64) -> nix::Result<()> {
+    pub(super) fn skip(mut self, result: i64) -> Result<()> {
         self.registers.orig_rax = u64::MAX;
         self.finish(result)
     }
 
-    pub(super) fn read_into(&self, address: u64, bytes: &mut [u8]) -> nix::Result<()> {
-        read_memory(self.thread, address, bytes)
+    pub(super) fn read_into(&self, address: u64, bytes: &mut [u8]) -> Result<()> {
+        kernel::read_memory(self.thread, address, bytes)
     }
 
-    pub(super) fn read<const N: usize>(&self, address: u64) -> nix::Result<[u8; N]> {
+    pub(super) fn read<const N: usize>(&self, address: u64) -> Result<[u8; N]> {
         let mut bytes = [0; N];
         self.read_into(address, &mut bytes).map(|()| bytes)
     }
 
-    pub(super) fn read_int(&self, address: u64) -> nix::Result<i32> {
+    pub(super) fn read_int(&self, address: u64) -> Result<i32> {
         self.read(address).map(i32::from_ne_bytes)
     }
 
     /// Does nothing at a null pointer, with which a caller says that it does not want a value.
-    pub(super) fn write(&self, address: u64, bytes: &[u8]) -> nix::Result<()> {
+    pub(super) fn write(&self, address: u64, bytes: &[u8]) -> Result<()> {
         if address == 0 {
             return Ok(());
         }
-        let remote = RemoteIoVec { base: address as usize, len: bytes.len() };
-        process_vm_writev(self.thread, &[IoSlice::new(bytes)], &[remote]).map(drop)
+        kernel::write_memory(self.thread, address, bytes)
     }
 
     /// Reads the two fields of a `timespec` or a `timeval`.
-    pub(super) fn read_pair(&self, address: u64) -> nix::Result<(i64, i64)> {
+    pub(super) fn read_pair(&self, address: u64) -> Result<(i64, i64)> {
         let both = i128::from_le_bytes(self.read(address)?);
         Ok((both as i64, (both >> 64) as i64))
     }
 
     /// Reads seconds, and a fraction in this unit.
-    pub(super) fn read_time(&self, address: u64, unit: Nanos) -> nix::Result<Nanos> {
+    pub(super) fn read_time(&self, address: u64, unit: Nanos) -> Result<Nanos> {
         let (seconds, fraction) = self.read_pair(address)?;
         if seconds < 0 || !(0..SECOND / unit).contains(&fraction) {
-            return Err(Errno::EINVAL);
+            return Err(Errno::INVAL);
         }
         Ok(seconds.min(2 * FOREVER / SECOND) * SECOND + fraction * unit)
     }
 
-    pub(super) fn write_time(&self, address: u64, unit: Nanos, time: Nanos) -> nix::Result<()> {
+    pub(super) fn write_time(&self, address: u64, unit: Nanos, time: Nanos) -> Result<()> {
         let fields = [time / SECOND, time % SECOND / unit].map(i64::to_ne_bytes);
         self.write(address, fields.as_flattened())
     }

@@ -1,13 +1,14 @@
 //! A traced thread, and what `/proc` tells about it.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
+use leasehold_proc_files::{has_signal, socket_inode, status};
 use libc::{c_int, c_long};
-use nix::unistd::Pid;
 
 use super::clock::Nanos;
+use super::kernel::Pid;
 use super::syscall::Syscall;
 use super::waits::Wait;
 
@@ -70,7 +71,7 @@ impl Thread {
             schedstat: open("schedstat").ok(),
             reached: None,
             cpu_time: 0,
-            process: Pid::from_raw(status(id, "Tgid", 10).ok_or(io::ErrorKind::NotFound)? as i32),
+            process: status(&id).ok_or(io::ErrorKind::NotFound)?.tgid,
             state: State::Free,
             is_interrupted: false,
             is_stopped: false,
@@ -125,31 +126,18 @@ impl Thread {
     }
 }
 
-/// A number in the file `status` of a thread.
-pub(super) fn status(thread: Pid, name: &str, radix: u32) -> Option<u64> {
-    let text = fs::read(format!("/proc/{thread}/status")).ok()?;
-    let text = String::from_utf8_lossy(&text);
-    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
-    u64::from_str_radix(value.split_whitespace().next()?, radix).ok()
-}
-
-fn has_signal(thread: Pid, set: &str, signal: c_int) -> bool {
-    status(thread, set, 16).is_some_and(|set| set >> (signal - 1) & 1 == 1)
-}
-
 pub(super) fn has_handler(thread: Pid, signal: c_int) -> bool {
-    has_signal(thread, "SigCgt", signal)
+    status(&thread).is_some_and(|status| has_signal(status.sigcgt, signal))
 }
 
 /// Whether a signal without a handler would not even have woken the thread, if that were not traced. SIGCONT is left
 /// out, because the stop before it does interrupt a call.
 pub(super) fn ignores(thread: Pid, signal: c_int) -> bool {
     [libc::SIGCHLD, libc::SIGURG, libc::SIGWINCH].contains(&signal)
-        || has_signal(thread, "SigIgn", signal)
+        || status(&thread).is_some_and(|status| has_signal(status.sigign, signal))
 }
 
 /// The inode of a thread's file, if that is a socket.
 pub(super) fn socket_of(thread: Pid, file: u64) -> Option<u64> {
-    let target = fs::read_link(format!("/proc/{thread}/fd/{}", file as i32)).ok()?;
-    target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+    socket_inode(format!("/proc/{thread}/fd/{}", file as i32).as_ref())
 }

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use libc::{c_int, c_long};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use rustix::process::Signal;
 
 use super::clock::{Clock, MICROSECOND, Nanos, SECOND};
+use super::kernel::{Pid, Result, kill};
 use super::syscall::{Action, Syscall};
 
 pub(super) const CALLS: [c_long; 7] = [
@@ -38,12 +38,7 @@ struct Timer {
 }
 
 impl Timers {
-    pub(super) fn begin(
-        &mut self,
-        call: &Syscall,
-        process: Pid,
-        clock: &Clock,
-    ) -> nix::Result<Action> {
+    pub(super) fn begin(&mut self, call: &Syscall, process: Pid, clock: &Clock) -> Result<Action> {
         let [first, second, third, fourth, ..] = call.arguments();
         let now = clock.now();
         let named = (process, Some(first as c_int));
@@ -81,7 +76,7 @@ impl Timers {
     }
 
     /// Adds the timer that `timer_create` has just made.
-    pub(super) fn add(&mut self, call: &Syscall, process: Pid, clock: &Clock) -> nix::Result<()> {
+    pub(super) fn add(&mut self, call: &Syscall, process: Pid, clock: &Clock) -> Result<()> {
         let [clock_id, address, id, ..] = call.arguments();
         let Some(offset) = clock.offset(clock_id as c_int) else { return Ok(()) };
         let id = call.read_int(id)?;
@@ -115,7 +110,7 @@ impl Timers {
             timer.due =
                 (now - due).checked_rem(timer.interval).map(|late| now - late + timer.interval);
             match id {
-                None => _ = kill(process, Signal::SIGALRM),
+                None => kill(process, Signal::ALARM),
                 Some(id) => timer.notify(process, id),
             }
         }
@@ -123,7 +118,7 @@ impl Timers {
 }
 
 /// Reads the value and the interval of a timer. A null pointer stops it.
-fn read_setting(call: &Syscall, address: u64, unit: Nanos) -> nix::Result<(Nanos, Nanos)> {
+fn read_setting(call: &Syscall, address: u64, unit: Nanos) -> Result<(Nanos, Nanos)> {
     if address == 0 {
         return Ok((0, 0));
     }
@@ -137,7 +132,7 @@ impl Timer {
         self.interval = if value > 0 { interval } else { 0 };
     }
 
-    fn report(&self, call: &Syscall, address: u64, unit: Nanos, now: Nanos) -> nix::Result<()> {
+    fn report(&self, call: &Syscall, address: u64, unit: Nanos, now: Nanos) -> Result<()> {
         if address == 0 {
             return Ok(());
         }
@@ -150,7 +145,6 @@ impl Timer {
         let [low, high, signal, how, thread] = self.event;
         let mut info = [0; size_of::<libc::siginfo_t>() / 4];
         info[..8].copy_from_slice(&[signal, 0, libc::SI_TIMER, 0, id, 0, low, high]);
-        let process = process.as_raw();
         // SAFETY: the kernel only reads `info`, which has the size that it expects.
         unsafe {
             match how {

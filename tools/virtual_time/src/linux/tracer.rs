@@ -5,15 +5,14 @@ use std::collections::btree_map::Entry;
 use std::{fs, io, mem, ptr};
 
 use libc::c_int;
-use nix::errno::Errno;
-use nix::sys::ptrace::{self, Options};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use rustix::io::Errno;
+use rustix::process::Signal;
 
 use super::channel::{Channel, Notice};
 use super::clock::Clock;
 use super::counter::Counter;
 use super::filter::REFUSED;
+use super::kernel::{self, Pid, Result};
 use super::peers::{self, Peers, Permission};
 use super::socket_timeouts::{self, SocketTimeouts};
 use super::syscall::{Action, RESTART_UNLESS_HANDLED, Syscall};
@@ -49,15 +48,15 @@ impl Tracer {
         clock: &'static Clock,
         patch: Patch,
         channel: Channel,
-    ) -> Result<Tracer, Unavailable> {
-        let options = Options::PTRACE_O_TRACESECCOMP
-            | Options::PTRACE_O_TRACESYSGOOD
-            | Options::PTRACE_O_TRACECLONE
-            | Options::PTRACE_O_TRACEFORK
-            | Options::PTRACE_O_TRACEVFORK
-            | Options::PTRACE_O_TRACEEXEC
-            | Options::PTRACE_O_EXITKILL;
-        ptrace::seize(root, options).map_err(forbidden("tracing a process with ptrace"))?;
+    ) -> std::result::Result<Tracer, Unavailable> {
+        let options = libc::PTRACE_O_TRACESECCOMP
+            | libc::PTRACE_O_TRACESYSGOOD
+            | libc::PTRACE_O_TRACECLONE
+            | libc::PTRACE_O_TRACEFORK
+            | libc::PTRACE_O_TRACEVFORK
+            | libc::PTRACE_O_TRACEEXEC
+            | libc::PTRACE_O_EXITKILL;
+        kernel::seize(root, options).map_err(forbidden("tracing a process with ptrace"))?;
         patch.apply(root, ptr::from_ref(clock) as u64).map_err(forbidden("changing the vDSO"))?;
         let thread = Thread::open(root).map_err(forbidden("reading the state of a thread"))?;
         channel.start_child().map_err(forbidden("a pair of sockets"))?;
@@ -75,14 +74,12 @@ impl Tracer {
         })
     }
 
-    /// Handles a stop or the end of a thread. Returns whether there was one. The functions of nix would reject
-    /// real-time signals.
+    /// Handles a stop or the end of a thread. Returns whether there was one.
     pub(super) fn handle_event(&mut self) -> bool {
         let mut status = 0;
         // SAFETY: `status` outlives the call.
-        let id =
-            Pid::from_raw(unsafe { libc::waitpid(-1, &mut status, libc::__WALL | libc::WNOHANG) });
-        if id.as_raw() <= 0 {
+        let id = unsafe { libc::waitpid(-1, &mut status, libc::__WALL | libc::WNOHANG) };
+        if id <= 0 {
             return false;
         }
         if libc::WIFSTOPPED(status) {
@@ -105,8 +102,7 @@ impl Tracer {
     fn handle_stop(&mut self, id: Pid, signal: c_int, event: c_int) {
         if event == libc::PTRACE_EVENT_EXEC {
             // The thread that has started a program takes the ID of its process.
-            let _ = ptrace::getevent(id)
-                .map(|former| self.threads.remove(&Pid::from_raw(former as i32)));
+            let _ = kernel::thread_of_event(id).map(|former| self.threads.remove(&former));
             self.threads.remove(&id);
         }
         let thread = match self.thread(id) {
@@ -136,13 +132,13 @@ impl Tracer {
             (libc::PTRACE_EVENT_STOP, state) => Ok(state),
             (_, state) => {
                 // A new thread is busy before its first stop. It may also have been reported dead already.
-                let _ = self.thread(Pid::from_raw(ptrace::getevent(id)? as i32));
+                let _ = self.thread(kernel::thread_of_event(id)?);
                 Ok(state)
             }
         });
         let state = match next {
             Ok(state) => state,
-            Err(Errno::EPERM) => return self.give_up(id, Errno::EPERM.into()),
+            Err(Errno::PERM) => return self.give_up(id, Errno::PERM.into()),
             // The thread was killed, or its arguments are invalid, which the kernel will tell it.
             Err(_) => State::Free,
         };
@@ -157,7 +153,7 @@ impl Tracer {
         }
         let signal = if is_delivery { signal as usize } else { 0 };
         // SAFETY: these requests use no memory of this process.
-        unsafe { libc::ptrace(request, id.as_raw(), 0_usize, signal) };
+        unsafe { libc::ptrace(request, id, 0_usize, signal) };
     }
 
     fn thread(&mut self, id: Pid) -> io::Result<&mut Thread> {
@@ -168,27 +164,27 @@ impl Tracer {
     }
 
     /// Lets a new program attach the clock before its first instruction.
-    fn after_exec(&mut self, start: Syscall) -> nix::Result<State> {
+    fn after_exec(&mut self, start: Syscall) -> Result<State> {
         let id = start.thread;
         self.timers.after_exec(id);
         if start.registers.cs != CODE_64 {
             self.refuse(id, Reason::Feature("32-bit code".to_owned()));
             return Ok(State::Free);
         }
-        thread::status(id, "Uid", 10).inspect(|user| self.clock.share_with(*user as u32));
+        leasehold_proc_files::status(&id).inspect(|status| self.clock.share_with(status.ruid));
         let mut attach = start;
-        attach.registers.rip = self.patch.apply(id, 0).or(Err(Errno::EPERM))?;
+        attach.registers.rip = self.patch.apply(id, 0).or(Err(Errno::PERM))?;
         for (index, value) in [self.clock.segment as u64, 0, 0].into_iter().enumerate() {
             attach.set_argument(index, value);
         }
         attach.store().map(|()| State::Attaching(start))
     }
 
-    fn before_call(&mut self, call: Syscall, process: Pid, state: State) -> nix::Result<State> {
+    fn before_call(&mut self, call: Syscall, process: Pid, state: State) -> Result<State> {
         let earlier_deadline = match state {
             State::Attaching(start) => {
-                let address = i64::try_from(call.arguments()[0]).or(Err(Errno::EPERM))?;
-                self.patch.apply(process, address as u64).or(Err(Errno::EPERM))?;
+                let address = i64::try_from(call.arguments()[0]).or(Err(Errno::PERM))?;
+                self.patch.apply(process, address as u64).or(Err(Errno::PERM))?;
                 return start.skip(0).map(|()| State::Free);
             }
             State::Interrupted { due, restarts: true } => Some(due),
@@ -224,7 +220,7 @@ impl Tracer {
     }
 
     /// Decides about a call that is no wait.
-    fn decide(&mut self, call: &Syscall, process: Pid) -> nix::Result<Action> {
+    fn decide(&mut self, call: &Syscall, process: Pid) -> Result<Action> {
         let [file, second, ..] = call.arguments();
         let number = call.number();
         let action = match number {
@@ -267,7 +263,7 @@ impl Tracer {
         }
     }
 
-    fn after_call(&mut self, call: Syscall, process: Pid, state: State) -> nix::Result<State> {
+    fn after_call(&mut self, call: Syscall, process: Pid, state: State) -> Result<State> {
         match state {
             State::Waiting(original, wait) => {
                 let restarts = call.result() != -i64::from(libc::EINTR);
@@ -300,13 +296,13 @@ impl Tracer {
         let name = fs::read_to_string(format!("/proc/{process}/comm")).unwrap_or_default();
         self.channel
             .report(&Notice::Refused(Refusal { program: name.trim_end().to_owned(), reason }));
-        let _ = kill(self.root, Signal::SIGTERM);
-        let _ = kill(process, Signal::SIGKILL);
+        kernel::kill(self.root, Signal::TERM);
+        kernel::kill(process, Signal::KILL);
     }
 }
 
 /// Lets a signal do to the call that it has interrupted what it would do without the tracer.
-fn before_signal(call: Syscall, signal: c_int, state: State) -> nix::Result<State> {
+fn before_signal(call: Syscall, signal: c_int, state: State) -> Result<State> {
     if matches!(state, State::Attaching(_)) {
         return Ok(state);
     } else if call.number() < 0 || !call.was_interrupted() {

@@ -4,11 +4,11 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 
-use nix::unistd::Pid;
 use object::read::elf::ElfFile64;
 use object::{LittleEndian, Object, ObjectSegment, ObjectSymbol};
 
 use super::clock::{CLOCKS, READING, SECOND, VIRTUAL_CLOCKS};
+use super::kernel::Pid;
 
 // Places in the stub. It begins with the address at which its process has the clock.
 const ATTACH: u64 = 8;
@@ -80,7 +80,7 @@ pub(super) struct Patch {
 impl Patch {
     /// Puts the stub behind the vDSO's code, where only debuggers look, and a jump to it into each function.
     pub(super) fn prepare() -> io::Result<Patch> {
-        let (start, end) = find(Pid::this())?;
+        let (start, end) = find(std::process::id() as Pid)?;
         let mut original = vec![0; (end - start) as usize];
         File::open("/proc/self/mem")?.read_exact_at(&mut original, start)?;
         let elf = ElfFile64::<LittleEndian>::parse(&*original)

@@ -2,9 +2,10 @@
 //! the result of a timeout.
 
 use libc::*;
-use nix::errno::Errno;
+use rustix::io::Errno;
 
 use super::clock::{Clock, MICROSECOND, MILLISECOND, Nanos, SECOND};
+use super::kernel::Result;
 use super::syscall::{Action, FOREVER, RESTART_UNLESS_HANDLED, Syscall};
 
 /// How a timeout is written.
@@ -42,9 +43,9 @@ pub(super) struct Wait {
 }
 
 /// Decides about one of the [`WAITS`]. A call that the kernel starts again keeps its `earlier` deadline.
-pub(super) fn begin(call: &Syscall, clock: &Clock, earlier: Option<Nanos>) -> nix::Result<Action> {
+pub(super) fn begin(call: &Syscall, clock: &Clock, earlier: Option<Nanos>) -> Result<Action> {
     let &(number, index, form) =
-        WAITS.iter().find(|(number, ..)| *number == call.number()).ok_or(Errno::ENOSYS)?;
+        WAITS.iter().find(|(number, ..)| *number == call.number()).ok_or(Errno::NOSYS)?;
     let index = usize::from(index);
     let timeout = call.arguments()[index];
     let [id, flags, ..] = call.arguments().map(|argument| argument as c_int);
@@ -83,7 +84,7 @@ pub(super) fn begin(call: &Syscall, clock: &Clock, earlier: Option<Nanos>) -> ni
 }
 
 impl Wait {
-    pub(super) fn remove_timeout(&self, mut call: Syscall) -> nix::Result<()> {
+    pub(super) fn remove_timeout(&self, mut call: Syscall) -> Result<()> {
         if [SYS_nanosleep, SYS_clock_nanosleep].contains(&call.number()) {
             call.registers.orig_rax = SYS_pause as u64;
         } else {
@@ -102,7 +103,7 @@ impl Wait {
         original: Syscall,
         ended: &Syscall,
         now: Nanos,
-    ) -> nix::Result<Option<Nanos>> {
+    ) -> Result<Option<Nanos>> {
         let arguments = original.arguments();
         let left = (self.due - now).max(0);
         let counts_down = [SYS_select, SYS_pselect6, SYS_ppoll].contains(&original.number());
@@ -131,7 +132,7 @@ impl Wait {
 }
 
 /// Returns the result of a call whose time is up. `select` also says that no file is ready.
-fn time_out(call: &Syscall) -> nix::Result<i64> {
+fn time_out(call: &Syscall) -> Result<i64> {
     match call.number() {
         libc::SYS_futex => Ok(-i64::from(ETIMEDOUT)),
         libc::SYS_rt_sigtimedwait => Ok(-i64::from(EAGAIN)),
@@ -140,7 +141,7 @@ fn time_out(call: &Syscall) -> nix::Result<i64> {
             let mut count = count as u32 as usize;
             if count > FD_SETSIZE {
                 // A caller may pass its limit on files with smaller sets, since Linux stops at the end of its table.
-                let table = super::thread::status(call.thread, "FDSize", 10);
+                let table = leasehold_proc_files::status(&call.thread).map(|status| status.fdsize);
                 count = count.min(table.unwrap_or(0) as usize);
             }
             let empty = vec![0; count.div_ceil(64) * 8];

@@ -11,7 +11,7 @@
 macro_rules! call {
     ($number:expr $(, $argument:expr)*) => {
         match unsafe { libc::syscall($number $(, $argument as i64)*) } {
-            -1 => -i64::from(nix::errno::Errno::last_raw()),
+            -1 => -i64::from(std::io::Error::last_os_error().raw_os_error().unwrap()),
             result => result,
         }
     };
@@ -80,7 +80,9 @@ fn assert_same(expected: &str, body: impl Fn(Duration) -> String) {
 }
 
 fn now(clock: clockid_t) -> Duration {
-    nix::time::ClockId::from_raw(clock).now().unwrap().into()
+    let mut time = timespec { tv_sec: 0, tv_nsec: 0 };
+    assert_eq!(unsafe { clock_gettime(clock, &mut time) }, 0);
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
 /// Whether this much time has passed since an instant. Only the virtual clock is punctual on a busy machine.

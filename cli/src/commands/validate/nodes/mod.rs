@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use leasehold::{ConnectError, Endpoint};
+use leasehold_processes::job::signals::Arrivals;
 use leasehold_validate::built_in_traces;
 use leasehold_validate::live::{LiveError, MAX_TIMEOUT, Options, validate};
-use tokio::signal::unix::{SignalKind, signal};
+use rustix::process::Signal;
 
 use super::{ValidateArgs, files, main_failure};
 use crate::exit::{ExitStatus, Failure};
@@ -111,8 +112,7 @@ fn with_stop_signals<T: Send + 'static>(
     work: impl FnOnce(&AtomicBool) -> T + Send + 'static,
 ) -> io::Result<T> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let mut terminate = signal(SignalKind::terminate())?;
+        let mut signals = Arrivals::of(&[Signal::INT, Signal::TERM])?;
         let stop = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&stop);
         // On the main thread, a signal would interrupt a read from a server.
@@ -120,8 +120,7 @@ fn with_stop_signals<T: Send + 'static>(
         loop {
             tokio::select! {
                 result = &mut work => return Ok(result?),
-                _ = interrupt.recv() => {}
-                _ = terminate.recv() => {}
+                () = signals.next() => {}
             }
             if stop.swap(true, Ordering::Relaxed) {
                 std::process::exit(130);
