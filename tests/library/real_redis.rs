@@ -9,7 +9,9 @@ use leasehold::{
     AcquireError, Builder, Client, ConnectError, Event, ExtendError, Loss, ReleaseError, Risk, Vote,
 };
 use leasehold_tests::proxy::Proxy;
-use leasehold_tests::{LONG_TTL, Server, TIMEOUT, eventually, ms, now, servers, stored, urls};
+use leasehold_tests::{
+    LONG_TTL, Program, Server, TIMEOUT, eventually, ms, now, servers, stored, urls,
+};
 use tokio::time::{sleep, timeout};
 
 fn builder(servers: &[Server]) -> Builder {
@@ -280,7 +282,8 @@ async fn a_lease_is_lost_when_its_only_node_restarts() {
 
 #[tokio::test]
 async fn with_newly_started_servers_the_error_says_when_leases_can_start() {
-    let servers = servers(3);
+    // With frozen clocks, the servers report no uptime however late the client connects.
+    let servers = [(); 3].map(|()| Server::start_with_clock(Program::Redis, &[]));
     let client = builder(&servers).restart_guard(true).connect().await.unwrap();
     let error = client.try_acquire("k").await.unwrap_err();
     let AcquireError::Unavailable { attempts: 1, last, .. } = &error else { panic!("{error:?}") };

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
-use leasehold_tests::{Server, binary, eventually, now, servers, signal, stored};
+use leasehold_tests::{Program, Server, binary, eventually, now, servers, signal, stored};
 
 pub(crate) fn run(servers: &[Server], options: &[&str], command: &[&str]) -> Command {
     let mut run = Command::new(binary());
@@ -89,17 +89,20 @@ fn run_holds_the_lock_and_returns_the_exit_code_of_the_command() {
 
 #[test]
 fn run_waits_for_servers_that_have_just_started_and_reports_that() {
-    let servers = servers(3);
+    // With frozen clocks, the servers report no uptime however late `run` starts.
+    let servers = [(); 3].map(|()| Server::start_with_clock(Program::Redis, &[]));
     let mut guarded = Command::new(binary());
-    guarded.arg("run").args(["--key", "k", "--ttl", "1s", "--max-ttl", "1s"]);
+    guarded.arg("run").args(["--key", "k", "--ttl", "1s", "--max-ttl", "3s"]);
     for server in &servers {
         guarded.args(["--node", &server.url()]);
     }
     guarded.args(["--", "true"]).stdin(Stdio::null());
     let (code, stderr) = finish(guarded);
     assert_eq!(code, 0);
-    assert!(one_line(&stderr).contains("waiting: 3 of 3 nodes may have restarted "), "{stderr}");
-    assert!(stderr.contains("use --fresh-servers"), "{stderr}");
+    // A client starts with a majority, so on a busy machine it may not know the third node yet.
+    let says = |count| stderr.contains(&format!("waiting: {count} of 3 nodes may have restarted "));
+    assert!(says(3) || says(2), "{stderr}");
+    assert!(one_line(&stderr).contains("use --fresh-servers"), "{stderr}");
 }
 
 #[test]
