@@ -1,4 +1,4 @@
-"""Records tests of real libraries and services for tools/program_tester. `.ci/store-runs` calls it."""
+"""Records tests of libraries, services and home-made locks for tools/program_tester. `.ci/store-runs` calls it."""
 
 import argparse
 import gzip
@@ -29,6 +29,13 @@ SERVICES = [
     "redis-semaphore",
     "symfony",
 ]
+# The arguments of homemade_lock, each with the options of its test.
+HOMEMADE = {
+    "steps=8": ["--work", "^chagring"],
+    "ttl=10800000 raises two_keys leaves_first tries_once steps=5": [],
+    "reads releases_first no_renewal steps=15": [],
+    "serves zset no_renewal deaf steps=32": ["--for", "4s"],
+}
 
 
 def shortened(run: dict[str, Any]) -> dict[str, Any]:
@@ -67,10 +74,14 @@ def record(program: Path, options: list[str], command: list[str], file: Path) ->
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", type=Path, help="a built `leasehold`")
+    parser.add_argument("program", type=Path, help="`leasehold`, with homemade_lock beside it")
     parser.add_argument("folder", type=Path, help="where to store the runs")
     arguments = parser.parse_args()
     program, folder = arguments.program.resolve(), arguments.folder
+    for words, options in HOMEMADE.items():
+        command = [str(program.with_name("homemade_lock")), *words.split()]
+        file = folder / f"{words.replace(' ', '-')}.json.gz"
+        record(program, ["--patience", "3s", *options], command, file)
     for name, (mode, nodes) in LIBRARIES.items():
         command = [str(ROOT / "tests/card/run"), name]
         subprocess.run([*command, "--build"], check=True)

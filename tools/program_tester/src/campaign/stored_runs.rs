@@ -1,11 +1,12 @@
 //! Learns, plans and judges without servers, from stored runs.
 //!
 //! `tests/runs` has two files for each program: its runs, and the text that they must give. The programs are the
-//! real libraries and services of `tests/card/store_runs.py`, and the home-made locks of
+//! libraries, services and home-made locks of `tests/card/store_runs.py`, and the home-made locks of
 //! `cli/tests/cli/test_{hazards,copies,services}.rs`. `.ci/store-runs` records the runs again; `UPDATE_EXPECT=1`
 //! rewrites only the texts.
 
 mod checked;
+mod homemade;
 mod wording;
 
 use std::collections::BTreeSet;
