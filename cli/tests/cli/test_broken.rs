@@ -1,6 +1,6 @@
 //! `leasehold test` names what is wrong with a lock that fails without any fault.
 
-use crate::test_hazards::Tested;
+use crate::test_hazards::{Tested, without_waits};
 
 fn is_found(tested: &Tested, name: &str) -> bool {
     let mut hazards = tested.json["hazards"].as_array().unwrap().iter();
@@ -32,7 +32,8 @@ fn a_lock_without_nx_is_found_if_its_name_or_the_user_says_that_it_is_one() {
 #[ignore = "slow"]
 fn a_release_that_is_never_sent_after_its_comparison_is_found() {
     let job = "take lock:a || exit 0; ask GET lock:a; exit 0";
-    let tested = Tested::script(&["--key", "lock:a"], job);
+    let plan = "hazard = 'key_left'\nlock = 'lock:a'\nfaults = []";
+    let tested = Tested::replay(plan, &["--key", "lock:a"], job);
     assert!(tested.hazard("key_left")["reason"].to_string().contains("it read lock:a"));
 }
 
@@ -45,8 +46,11 @@ fn a_copy_that_fails_after_its_wait_is_found_unless_it_fails_after_any_other() {
             ask INCR runs; sleep 0.3; earlier=$((${{reply#:}} - 1)); release lock:a; exit {end}"
         )
     };
-    assert!(is_found(&Tested::script(&[], &job("$waited")), "fails_after_waiting"));
-    assert!(!is_found(&Tested::script(&[], &job("$earlier")), "fails_after_waiting"));
+    assert!(is_found(&Tested::script(&without_waits(&[]), &job("$waited")), "fails_after_waiting"));
+    assert!(!is_found(
+        &Tested::script(&without_waits(&[]), &job("$earlier")),
+        "fails_after_waiting"
+    ));
 }
 
 #[test]
@@ -54,6 +58,6 @@ fn a_copy_that_fails_after_its_wait_is_found_unless_it_fails_after_any_other() {
 fn a_service_that_checks_and_then_sets_is_not_told_of_clocks() {
     let service = "while true; do
         ask EXISTS lock:a || { ask SET lock:a 1 EX 5; work; ask DEL lock:a; }; sleep 0.3; done";
-    let tested = Tested::script(&["--for", "3s"], service);
+    let tested = Tested::script(&without_waits(&["--for", "3s", "--fail-fast"]), service);
     assert!(tested.hazard("two_holders")["remedy"].to_string().contains("NX"), "{:#}", tested.json);
 }

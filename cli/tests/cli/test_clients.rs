@@ -3,27 +3,23 @@
 use std::fs;
 
 use leasehold_tests::command::leasehold;
+use serde_json::Value;
 
-use crate::test_hazards::{CLIENT, Tested};
+use crate::test_hazards::{CLIENT, Tested, without_waits};
 
 const PLAIN_DEL: &str = "take lock:a || exit 0; ask DEL lock:a";
 const CLI: &str = "redis-cli -p $REDIS_PORT";
 
-/// Replays a plan with these lines against a script.
-fn replayed(plan: &str, options: &[&str], script: &str) -> Tested {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&file, format!("version = 3\nnodes = 1\n{plan}")).unwrap();
-    Tested::script(&[&["--replay", file.path().to_str().unwrap()], options].concat(), script)
-}
-
-/// The notes for a job that begins like this. Its mistake must be found.
+/// The notes for a job that begins like this, except that on the clock. Its mistake must be found.
 #[track_caller]
 fn notes(options: &[&str], start: &str) -> String {
     let plan =
         "hazard = 'deleted_by_anothers_release'\nlock = 'lock:a'\nfaults = ['steal release#1']";
-    let tested = replayed(plan, options, &format!("{start} || exit 1; {PLAIN_DEL}"));
+    let tested = Tested::replay(plan, options, &format!("{start} || exit 1; {PLAIN_DEL}"));
     tested.assert("found", "deleted_by_anothers_release");
-    tested.json["notes"].to_string()
+    let mut notes = tested.json["notes"].as_array().unwrap().clone();
+    notes.retain(|note| !note.to_string().contains("time was virtual"));
+    Value::from(notes).to_string()
 }
 
 #[test]
@@ -126,7 +122,7 @@ fn sigterm_reaches_a_job_once_behind_launchers() {
         fs::write(&job, format!("{CLIENT}{script}")).unwrap();
         let launchers = format!("exec 3>&-; {launchers}")
             .replace("JOB", &format!("bash {}", job.path().display()));
-        replayed(plan, &["--work", "importing"], &launchers).assert(verdict, "two_holders");
+        Tested::replay(plan, &["--work", "importing"], &launchers).assert(verdict, "two_holders");
     }
 }
 
@@ -147,16 +143,20 @@ fn a_holder_in_a_partition_does_not_learn_that_its_connection_was_killed() {
         ask SREM running import"#;
     let plan =
         "hazard = 'works_after_expiry'\nlock = ''\ncopies = 2\nfaults = ['partition work#1']";
-    replayed(plan, &[], job).assert("found", "works_after_expiry");
+    Tested::replay(plan, &[], job).assert("found", "works_after_expiry");
 }
 
 #[test]
 #[ignore = "slow"]
 fn the_plan_of_a_service_keeps_its_time() {
     let service = format!("{PLAIN_DEL}; exec sleep 600");
-    let tested = Tested::script(&["--for", "1s", "--key", "lock:a"], &service);
+    let tested = Tested::script(
+        &without_waits(&["--for", "1s", "--key", "lock:a", "--fail-fast"]),
+        &service,
+    );
     let plan = tested.hazard("deleted_by_anothers_release")["plan_file"].as_str().unwrap();
     let plan = tested.folder.path().join(plan);
     let options = ["--replay", plan.to_str().unwrap(), "--timeout", "20s"];
-    Tested::script(&options, &service).assert("found", "deleted_by_anothers_release");
+    Tested::script(&without_waits(&options), &service)
+        .assert("found", "deleted_by_anothers_release");
 }

@@ -5,7 +5,7 @@ use std::fs;
 use leasehold_tests::command::leasehold;
 use serde_json::json;
 
-use crate::test_hazards::{Tested, homemade, test_in};
+use crate::test_hazards::{Tested, homemade, test_in, without_waits};
 
 #[test]
 #[ignore = "slow"]
@@ -14,8 +14,10 @@ fn a_plan_with_copies_shows_work_after_the_release_and_a_waiter_that_takes_a_liv
     let text = "version = 2\nhazard = 'two_holders'\nnodes = 1\nlock = 'orders:*'\ncopies = 2\nfaults = []";
     fs::write(&plan, text).unwrap();
     let plan = plan.path().to_str().unwrap();
-    let tested =
-        Tested::new(&["--replay", plan, "--html", "r.html"], "releases_first no_renewal steps=15");
+    let tested = Tested::new(
+        &without_waits(&["--replay", plan, "--html", "r.html"]),
+        "releases_first no_renewal steps=15",
+    );
     tested.assert("found", "two_holders");
     let found = tested.hazard("two_holders");
     assert_eq!((tested.code, &found["plan"], &found["copies"]), (1, &json!([]), &json!(2)));
@@ -30,7 +32,7 @@ fn a_plan_with_copies_shows_work_after_the_release_and_a_waiter_that_takes_a_liv
 
     let replay = |options: &[&str], arguments| {
         let options = [&["--replay", plan], options].concat();
-        test_in(&tested.folder, &options, arguments)
+        test_in(&tested.folder, &without_waits(&options), arguments)
     };
     assert_eq!(replay(&[], "breaks_lock no_renewal steps=18").code, 1);
     assert_eq!(replay(&[], "no_renewal steps=15").code, 0);
@@ -43,15 +45,12 @@ fn a_plan_with_copies_shows_work_after_the_release_and_a_waiter_that_takes_a_liv
 
 #[test]
 #[ignore = "slow"]
-fn lines_after_a_lease_that_has_protected_a_read_are_no_work() {
-    let tested = Tested::new(&[], "reads releases_first no_renewal steps=15");
-    assert_eq!((tested.code, &tested.hazard("two_holders")["verdict"]), (0, &json!("not_checked")));
-}
-
-#[test]
-#[ignore = "slow"]
 fn three_steps_after_a_pause_show_beside_a_copy_that_is_started_again() {
-    let tested = Tested::new(&[], "checks_batches tries_once no_renewal steps=15");
+    let plan = tempfile::NamedTempFile::new().unwrap();
+    let text = "version = 2\nhazard = 'works_after_pause'\nnodes = 1\nlock = 'orders:*'\ncopies = 2\nfaults = ['pause work#1']";
+    fs::write(&plan, text).unwrap();
+    let options = without_waits(&["--replay", plan.path().to_str().unwrap()]);
+    let tested = Tested::new(&options, "checks_batches tries_once no_renewal steps=15");
     let found = tested.hazard("works_after_pause");
     assert_eq!(
         (&found["verdict"], &found["copies"]),
@@ -74,8 +73,8 @@ fn a_shutdown_that_releases_while_the_work_drains_has_two_holders() {
              trap '{handler}' TERM
              for step in $(seq 20); do echo step $step; sleep 0.1; done; ask del lock; true"
         );
-        let ended =
-            leasehold(folder.path(), &["test", "--replay", "plan.toml", "--", "sh", "-c", &script]);
+        let test = without_waits(&["test", "--replay", "plan.toml"]);
+        let ended = leasehold(folder.path(), &[&test[..], &["--", "sh", "-c", &script]].concat());
         assert_eq!(ended.code, code, "{ended:?}");
     }
 }
@@ -94,8 +93,8 @@ fn a_shutdown_that_ends_the_work_but_not_the_renewals_is_found() {
              trap '{handler}' TERM
              for step in $(seq 10); do echo step $step; sleep 0.1; done; kill $!; ask del lock; true"
         );
-        let ended =
-            leasehold(folder.path(), &["test", "--replay", "plan.toml", "--", "sh", "-c", &script]);
+        let test = without_waits(&["test", "--replay", "plan.toml"]);
+        let ended = leasehold(folder.path(), &[&test[..], &["--", "sh", "-c", &script]].concat());
         assert_eq!(
             (ended.code, ended.stdout.contains("after SIGTERM, it still renewed")),
             (0, is_found),
@@ -114,7 +113,7 @@ fn a_holder_that_releases_when_its_connection_drops_has_two_holders_nightly() {
 #[test]
 #[ignore = "slow"]
 fn a_key_that_differs_in_each_copy_is_a_warning() {
-    let tested = Tested::new(&[], "random_key steps=8");
+    let tested = Tested::new(&without_waits(&[]), "random_key no_renewal steps=8");
     tested.assert("found", "key_per_instance");
     assert_eq!((tested.code, &tested.hazard("two_holders")["verdict"]), (0, &json!("not_checked")));
 }

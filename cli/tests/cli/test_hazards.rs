@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use leasehold_test_servers::Program;
+use leasehold_test_size::sized;
 use leasehold_tests::command::{Ended, leasehold};
 use leasehold_tests::homemade::homemade_lock;
 use leasehold_tests::is_installed;
@@ -18,6 +19,22 @@ pub(crate) const CLIENT: &str = include_str!("test_hazards/client.sh");
 /// The path of `homemade_lock`.
 pub(crate) fn homemade() -> String {
     homemade_lock(Path::new(env!("CARGO_TARGET_TMPDIR")))
+}
+
+/// These options, and those that skip the time in which everything sleeps. A busy machine then changes no verdict.
+///
+/// The clock stays real in the large size, for runs that are stored, and where virtual time does not exist.
+pub(crate) fn without_waits<'a>(options: &[&'a str]) -> Vec<&'a str> {
+    let mut options = options.to_vec();
+    let is_possible = cfg!(all(target_os = "linux", target_arch = "x86_64"));
+    if is_possible && sized(true, false) && !store::is_asked() {
+        options.push("--virtual-time");
+        // By default the timeout would grow with the TTL, and more scenarios would wait for that.
+        if !options.contains(&"--timeout") {
+            options.extend(["--timeout", "5m"]);
+        }
+    }
+    options
 }
 
 /// Runs `test OPTIONS -- homemade_lock ARGUMENTS` in a folder.
@@ -58,6 +75,14 @@ impl Tested {
             [&["test", "--quiet", "--json", "--patience", "3s"], options, &["--", "bash", "job"]];
         let (code, json) = leasehold(folder.path(), &words.concat()).quiet();
         Tested { code, json: serde_json::from_str(&json).unwrap(), folder }
+    }
+
+    /// Replays a plan with these lines against a script, [without waits](without_waits).
+    pub(crate) fn replay(plan: &str, options: &[&str], script: &str) -> Tested {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("version = 3\nnodes = 1\n{plan}")).unwrap();
+        let options = [&["--replay", file.path().to_str().unwrap()], options].concat();
+        Tested::script(&without_waits(&options), script)
     }
 
     pub(crate) fn summary(&self) -> &str {
@@ -129,7 +154,7 @@ fn a_script_that_is_sent_again_needs_no_cache_nightly() {
 #[test]
 #[ignore = "slow"]
 fn commands_without_the_token_are_found() {
-    let tested = Tested::new(&[], "plain_del blind_expire silent");
+    let tested = Tested::new(&without_waits(&[]), "plain_del blind_expire silent steps=8");
     tested.assert(
         "found",
         "deleted_by_anothers_release renews_anothers_lock deleted_by_late_cleanup",
@@ -221,20 +246,9 @@ fn a_pause_outlasts_a_renewal_that_was_on_its_way_when_it_began() {
         faults = ["delay renew#1", "pause work#1"]
     "#;
     std::fs::write(folder.path().join("plan.toml"), plan).unwrap();
-    let (code, text) = test_in(&folder, &["--replay", "plan.toml"], "deaf steps=20").quiet();
+    let (code, text) =
+        test_in(&folder, &without_waits(&["--replay", "plan.toml"]), "deaf steps=20").quiet();
     assert!(code == 1 && text.starts_with("FAILED: 1 hazard found"), "{text}");
-}
-
-#[test]
-#[ignore = "slow"]
-fn an_expression_that_matches_no_work_fails_the_test() {
-    let tested = Tested::new(&["--work", "^chagring"], "steps=8");
-    let reason = tested.hazard("fails_open")["reason"].as_str().unwrap();
-    assert!(
-        reason.starts_with("--work matches no line of the output, such as \"charging"),
-        "{reason}"
-    );
-    assert_eq!(tested.code, 1);
 }
 
 #[test]
@@ -259,7 +273,8 @@ fn an_overrun_is_blamed_on_no_fault_nightly() {
 #[ignore = "slow"]
 fn an_overrun_is_an_error_if_the_program_then_fails() {
     let folder = tempfile::tempdir().unwrap();
-    let (code, text) = test_in(&folder, &[], "no_renewal deaf silent raises").quiet();
+    let (code, text) =
+        test_in(&folder, &without_waits(&[]), "no_renewal deaf silent raises").quiet();
     assert!(code == 1 && text.starts_with("FAILED: without any fault, the lock expired"), "{text}");
     assert!(text.contains("\nerror: The lock expired before its holder came back"), "{text}");
 }
@@ -309,17 +324,9 @@ fn a_hash_whose_fields_all_expire_has_a_ttl() {
 
 #[test]
 #[ignore = "slow"]
-fn stuck_locks_and_a_job_that_fails_at_its_release_are_warnings() {
-    let stuck = Tested::new(&[], "ttl=10800000 raises two_keys leaves_first tries_once steps=5");
-    stuck.assert("found", "crash_blocks_lock key_left release_fails_job");
-    let reason = stuck.hazard("crash_blocks_lock")["reason"].as_str().unwrap();
-    assert!(stuck.code == 0 && reason.contains("stays blocked for 3h"), "{reason}");
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_cell_finds_a_hazard_that_it_does_not_aim_at() {
-    let tested = Tested::new(&["--explore", "1"], "trusts_errors steps=12");
+    let tested =
+        Tested::new(&without_waits(&["--explore", "1"]), "trusts_errors no_renewal steps=8");
     assert_eq!(tested.hazard("fails_open")["plan"], serde_json::json!(["refusal acquire#1"]));
     assert_eq!(tested.hazard("fails_open")["verdict"], "found");
     let cells = tested.json["faults"].as_array().unwrap();

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use leasehold_tests::command::leasehold;
 
-use crate::test_hazards::homemade;
+use crate::test_hazards::{homemade, without_waits};
 
 /// Runs a command line in which `JOB` is the home-made lock, and asserts its exit code and a text in its output.
 #[track_caller]
@@ -43,11 +43,12 @@ fn a_learned_file_passes_only_once_its_assumptions_are_confirmed() {
 #[ignore = "slow"]
 fn what_no_description_can_state_is_refused() {
     let folder = tempfile::tempdir().unwrap();
+    let init = without_waits(&["init", "--patience", "2s"]).join(" ");
     for (job, text) in [
         ("zset no_renewal steps=15", "no key shows the holder"),
         ("reports steps=4", "choose one with --key"),
     ] {
-        expect(folder.path(), &format!("init --patience 2s -- JOB {job}"), 1, text);
+        expect(folder.path(), &format!("{init} -- JOB {job}"), 1, text);
     }
     expect(folder.path(), "init -- false", 1, "Nothing written");
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);

@@ -1,6 +1,6 @@
 //! `leasehold test` follows every key, and lets real copies overrule its imitated rival.
 
-use crate::test_hazards::Tested;
+use crate::test_hazards::{Tested, without_waits};
 
 #[test]
 #[ignore = "slow"]
@@ -38,7 +38,7 @@ fn each_key_of_a_group_is_denied_up_to_a_limit_that_is_named_nightly() {
 fn a_result_that_replaces_the_marker_ends_the_lease() {
     let job = r#"take page:7 || exit 0; sleep 0.3
         ask EVAL "redis.call('setex',KEYS[1],900,'html')" 1 page:7; release page:7"#;
-    let tested = Tested::script(&["--key", "page:*"], job);
+    let tested = Tested::script(&without_waits(&["--key", "page:*"]), job);
     assert_eq!(tested.json["locks"][0]["ttl_ms"], 2_000);
     for name in ["crash_blocks_lock", "renews_anothers_lock", "renewal_recreates_key"] {
         assert_ne!(tested.hazard(name)["verdict"], "found", "{name}");
@@ -48,8 +48,9 @@ fn a_result_that_replaces_the_marker_ends_the_lease() {
 #[test]
 #[ignore = "slow"]
 fn a_member_of_a_set_blocks_for_ever_after_a_crash() {
-    let tested =
-        Tested::script(&[], "ask SADD running import || exit 0; work; ask SREM running import");
+    let plan = "hazard = 'no_ttl'\nlock = ''\ncopies = 2\nfaults = ['kill work#1']";
+    let job = "ask SADD running import || exit 0; work; ask SREM running import";
+    let tested = Tested::replay(plan, &[], job);
     assert_eq!(tested.hazard("no_ttl")["verdict"], "found", "{:#}", tested.json);
 }
 
@@ -58,7 +59,7 @@ fn a_member_of_a_set_blocks_for_ever_after_a_crash() {
 fn a_job_that_deletes_its_lock_at_the_start_does_not_pass() {
     let job = "ask DEL lock:a; take lock:a || exit 0; work; release lock:a";
     let tested = Tested::script(
-        &["--allow", "works_after_pause,works_after_expiry,starts_after_expiry"],
+        &without_waits(&["--allow", "works_after_pause,works_after_expiry,starts_after_expiry"]),
         job,
     );
     assert!(tested.summary().starts_with("Partly checked"), "{:#}", tested.json);

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::test_hazards::store::Store;
+use crate::test_hazards::without_waits;
 
 const FUNCTIONS: &str = r#"
 r() { redis-cli -u "$REDIS_URL" "$@"; }
@@ -27,7 +28,10 @@ const CORRECT: &str = "lock; load; store; unlock";
 const VERIFY: [&str; 2] =
     ["--verify", r#"n=$(redis-cli -u $REDIS_URL get count); echo "count is $n"; test "$n" = 2"#];
 
-struct Project(TempDir);
+struct Project {
+    folder: TempDir,
+    skips_waits: bool,
+}
 
 struct Report {
     code: i32,
@@ -36,9 +40,14 @@ struct Report {
 
 impl Project {
     fn new() -> Project {
-        let project = Project(tempfile::tempdir().unwrap());
+        let project = Project { folder: tempfile::tempdir().unwrap(), skips_waits: false };
         project.write("functions", FUNCTIONS);
         project
+    }
+
+    /// Its tests run [without waits](without_waits).
+    fn without_waits() -> Project {
+        Project { skips_waits: true, ..Project::new() }
     }
 
     /// Its test `job` reaches a server through `PAY`, which answers each line.
@@ -65,19 +74,20 @@ impl Project {
     }
 
     fn write(&self, name: &str, text: &str) {
-        fs::write(self.0.path().join(name), text).unwrap();
+        fs::write(self.folder.path().join(name), text).unwrap();
     }
 
     fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.0.path().join(name)).unwrap_or_default()
+        fs::read_to_string(self.folder.path().join(name)).unwrap_or_default()
     }
 
     fn run(&self, options: &[&str], job: &str) -> Ended {
         self.write("job", &format!(". ./functions\n{job}"));
         let patience: &[&str] =
             if options.contains(&"--patience") { &[] } else { &["--patience", "2s"] };
+        let options = if self.skips_waits { &without_waits(options) } else { options };
         leasehold(
-            self.0.path(),
+            self.folder.path(),
             &[&["test", "--quiet"], patience, options, &["--", "bash", "job"]].concat(),
         )
     }
@@ -145,9 +155,10 @@ impl Report {
 #[test]
 #[ignore = "slow"]
 fn a_write_after_the_release_is_shown_side_by_side_and_replayed_until_it_is_fixed() {
-    let project = Project::new();
+    let project = Project::without_waits();
     let faulty = "lock; load; unlock; store";
-    let (code, text) = project.run(&[&VERIFY[..], &["--html", "r.html"]].concat(), faulty).quiet();
+    let (code, text) =
+        project.run(&[&VERIFY[..], &["--fail-fast", "--html", "r.html"]].concat(), faulty).quiet();
     let story = [
         "--verify said: count is 1",
         "Commit before the release",
@@ -187,7 +198,7 @@ fn a_write_after_the_release_is_shown_side_by_side_and_replayed_until_it_is_fixe
 #[test]
 #[ignore = "slow"]
 fn the_page_folds_the_requests_that_the_screen_leaves_out() {
-    let project = Project::new();
+    let project = Project::without_waits();
     let job = "lock; load; unlock; store; for key in {a..j}; do r incr $key; done";
     let (code, text) =
         project.run(&[&VERIFY[..], &["--fail-fast", "--html", "r.html"]].concat(), job).quiet();
@@ -227,11 +238,13 @@ fn a_pass_counts_its_schedules_and_single_requests_are_still_judged() {
 #[test]
 #[ignore = "slow"]
 fn a_race_is_announced_at_once_but_shown_only_once_and_fail_fast_ends_the_test_there() {
-    let project = Project::new();
+    let project = Project::without_waits();
     let job = "r get session; load; r get settings; lock; store; r del lock:job";
     project.write("job", &format!(". ./functions\n{job}"));
-    let words = [&["test", "--patience", "2s"], &VERIFY[..], &["--", "bash", "job"]].concat();
-    let whole = leasehold(project.0.path(), &words);
+    let words =
+        [&["test", "--patience", "2s"], &without_waits(&VERIFY)[..], &["--", "bash", "job"]]
+            .concat();
+    let whole = leasehold(project.folder.path(), &words);
     let places = ["found verify_failed", "scenarios:"].map(|part| whole.stderr.find(part));
     assert!(
         places[0].is_some() && places.is_sorted() && !whole.stderr.contains("STALE"),
@@ -255,7 +268,7 @@ fn fail_fast_leaves_out_later_tests_and_keeps_the_form_of_the_json() {
     project.write("job", ". ./functions; load; lock; echo sent$n; store; unlock");
     let test = "command = 'bash job'\nonce = 'sent.*'";
     project.write("leasehold.toml", &format!("version = 1\n[test.a]\n{test}\n[test.b]\n{test}"));
-    let ended = leasehold(project.0.path(), &["test", "--fail-fast", "--json"]);
+    let ended = leasehold(project.folder.path(), &["test", "--fail-fast", "--json"]);
     let json: Value = serde_json::from_str(&ended.stdout).unwrap();
     assert_eq!(json["tests"].as_array().map(Vec::len), Some(1), "{json}");
     assert!(ended.code == 1 && ended.stderr.contains("has left out 1 test"), "{ended:?}");
@@ -270,7 +283,8 @@ fn a_script_may_use_keys_that_it_does_not_name() {
     let other =
         r#". ./functions; test "$(r get debit)" = "$(r get credit)" || r set torn 1; lock; unlock"#;
     let verify = r#"test -z "$(redis-cli -u $REDIS_URL get torn)""#;
-    let report = Project::new().test(&["--fail-fast", "--other", other, "--verify", verify], &job);
+    let report =
+        Project::without_waits().test(&["--fail-fast", "--other", other, "--verify", verify], &job);
     report.has("verify_failed", "found", "HELD: script");
 }
 
@@ -298,13 +312,14 @@ fn each_kind_of_race_is_found_nightly() {
 #[ignore = "slow"]
 fn a_waiter_may_give_up_but_not_go_on() {
     let wait = "wait() { for i in 1 2 3 4 5 6 7 8; do try && return; sleep 0.1; done; false; }";
-    let project = Project::new();
+    let project = Project::without_waits();
     // A waiter that outlasts the patience passes, and its tries are slow on a busy machine.
-    project.verify(&["--patience", "20s"], &format!("{wait}; wait; load; store; unlock")).has(
-        "verify_failed",
-        "found",
-        "until the waiter gives up",
-    );
+    project
+        .verify(
+            &["--patience", "20s", "--fail-fast"],
+            &format!("{wait}; wait; load; store; unlock"),
+        )
+        .has("verify_failed", "found", "until the waiter gives up");
     project
         .stored("gives_up", &VERIFY, &format!("{wait}; wait || exit 0; load; store; unlock"))
         .has("verify_failed", "clean", "");
@@ -315,7 +330,7 @@ fn a_waiter_may_give_up_but_not_go_on() {
 fn the_control_lets_each_renewal_and_release_succeed() {
     // A control that only removed the key would fail this check, and so call it strict enough.
     let owns = r#"test "$(r get lock:job)" = "token-of-$$" || exit 1"#;
-    Project::new()
+    Project::without_waits()
         .test(
             &["--verify", r#"test "$LEASEHOLD_EXITS" = "0 0""#],
             &format!("lock; load; {owns}; unlock"),
@@ -330,7 +345,7 @@ fn a_hold_outlasts_a_copy_that_is_busy_for_longer_than_usual() {
     // As under load, the work takes far longer once the write is held. It sends and prints nothing.
     let work = "end=$(($(date +%s%3N) + 1000)); while kill -0 $! 2>&- && test $(date +%s%3N) -lt $end; do :; done";
     let job = format!("lock; load; store & {work}; unlock; wait");
-    Project::new().verify(&[], &job).has("verify_failed", "found", "SET count");
+    Project::new().verify(&["--fail-fast"], &job).has("verify_failed", "found", "SET count");
 }
 
 #[test]
@@ -338,18 +353,23 @@ fn a_hold_outlasts_a_copy_that_is_busy_for_longer_than_usual() {
 fn a_thread_whose_read_is_overtaken_by_its_own_job_is_no_timeout() {
     let send = "if r get draft | grep -q thanks; then r incr count >/dev/null; fi";
     let job = format!("lock; r set draft thanks; {send} & sleep 0.3; r del draft; unlock; wait");
-    Project::new().verify(&["--fail-fast"], &job).has("verify_failed", "found", "HELD: GET draft");
+    Project::without_waits().verify(&["--fail-fast"], &job).has(
+        "verify_failed",
+        "found",
+        "HELD: GET draft",
+    );
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_crash_is_replayed_until_the_job_can_be_repeated() {
-    let project = Project::new();
+    let project = Project::without_waits();
     project.write(
         "leasehold.toml",
         "version = 1\n[test.job]\ncommand = 'false'\ncrash = true\npatience = '2s'",
     );
-    let check = ["job", "--verify", "test $(redis-cli -u $REDIS_URL get charges) = 1"];
+    let check =
+        ["job", "--fail-fast", "--verify", "test $(redis-cli -u $REDIS_URL get charges) = 1"];
     let job = |charge| format!("lock; load; test -n \"$n\" || r {charge}; store; unlock");
     let report = project.test(&check, &job("incr charges"));
     report.says(1, "FAILED").has("verify_failed", "found", "STARTS AGAIN");
@@ -382,6 +402,7 @@ fn a_request_can_fail_after_it_has_run() {
     let options = [
         "job",
         "--fail-requests",
+        "--fail-fast",
         "--setup",
         "bash ask reset",
         "--verify",
@@ -394,14 +415,15 @@ fn a_request_can_fail_after_it_has_run() {
 #[test]
 #[ignore = "slow"]
 fn waiters_that_go_on_together_are_shown_in_three_columns() {
-    let project = Project::new();
+    let project = Project::without_waits();
     let check = [
         "--verify",
         "test $(redis-cli -u $REDIS_URL get count) = $(ls $LEASEHOLD_LOGS/*.out | wc -l)",
     ];
     let job =
         "try || while r exists lock:job | grep -q 1; do sleep 0.05; done; load; store; unlock";
-    let (code, text) = project.run(&[&check[..], &["--copies", "3"]].concat(), job).quiet();
+    let (code, text) =
+        project.run(&[&check[..], &["--copies", "3", "--fail-fast"]].concat(), job).quiet();
     assert!(code == 1 && text.contains("| copy 3"), "{text}");
     // The plan has the number of copies.
     let replay = [&check[..], &["--replay", "counterexamples/verify_failed.toml"]].concat();
@@ -419,7 +441,7 @@ fn a_stall_of_the_machine_does_not_use_up_the_time_of_a_schedule() {
     let is_due = r#"[ "$n" = 1 ] && echo >>pairs && [[ $(wc -l <pairs) = [23] ]]"#;
     let job = format!("lock; load; if {is_due}; then {stall}; fi; store; unlock");
     project.verify(&["--jobs", "1"], &job).has("verify_failed", "clean", r#""reason":"""#);
-    assert!(project.0.path().join("stalled").exists());
+    assert!(project.folder.path().join("stalled").exists());
 }
 
 #[test]
@@ -454,7 +476,7 @@ fn a_hold_beyond_a_timeout_neither_convicts_nor_acquits_nightly() {
 #[test]
 #[ignore = "slow"]
 fn a_mistyped_key_does_not_pass_beside_a_check() {
-    Project::new()
+    Project::without_waits()
         .verify(&["--key", "lokc:*"], CORRECT)
         .says(1, "Nothing checked: no lock matches");
 }
@@ -472,14 +494,14 @@ fn both_commands_of_a_service_are_held_nightly() {
 #[ignore = "slow"]
 fn a_text_may_be_printed_once() {
     let once = ["--once", r"charged \d+"];
-    let project = Project::new();
+    let project = Project::without_waits();
     let charge = "test -n \"$n\" || printf '%0600d charged 7\\n'; store";
     project.stored("charged_twice", &once, &format!("load; lock; {charge}; unlock")).has(
         "ran_twice",
         "found",
         "Read again",
     );
-    project.test(&once, "lock; echo charged 7; unlock").has(
+    project.test(&[&once[..], &["--fail-fast"]].concat(), "lock; echo charged 7; unlock").has(
         "ran_twice",
         "found",
         "did not overlap",
@@ -514,10 +536,10 @@ fn a_test_without_work_checks_nothing() {
             "a copy that ran alone ended with exit code 1",
         ),
     ] {
-        Project::new().test(&options, job).says(1, &format!("Nothing checked: {reason}"));
+        Project::without_waits().test(&options, job).says(1, &format!("Nothing checked: {reason}"));
     }
     let job = "lock; test -e done || echo charged; touch done; unlock";
-    Project::new()
+    Project::without_waits()
         .test(&["--setup", "true", "--verify", "true", "--require", "verify_failed"], job)
         .says(0, "Partly checked")
         .has("verify_failed", "clean", "also passed when the lock let every copy in");
@@ -526,7 +548,7 @@ fn a_test_without_work_checks_nothing() {
 #[test]
 #[ignore = "slow"]
 fn the_check_sees_state_logs_and_exit_codes_also_from_the_project_file() {
-    let project = Project::new();
+    let project = Project::without_waits();
     project.write(
         "leasehold.toml",
         r#"version = 1
@@ -536,8 +558,10 @@ setup = 'test ! -e $LEASEHOLD_STATE/seed && echo sown >$LEASEHOLD_STATE/seed'
 verify = 'echo $LEASEHOLD_EXITS $(cat $LEASEHOLD_LOGS/*.out) end; false'
 "#,
     );
-    let report =
-        project.test(&["job"], "cat $LEASEHOLD_STATE/seed; test $(r incr runs) = 1 || exit 7");
+    let report = project.test(
+        &["job", "--fail-fast"],
+        "cat $LEASEHOLD_STATE/seed; test $(r incr runs) = 1 || exit 7",
+    );
     report.says(1, "FAILED").has("verify_failed", "found", "said: 0 7 sown sown end");
 }
 
@@ -547,7 +571,8 @@ fn requests_to_a_mock_are_held_and_shown_without_their_secrets() {
     let project = Project::with_mock(|_| b"OK\n");
     let job = r"r get a; n=$(cat $LEASEHOLD_STATE/n); exec 3<>/dev/tcp/${PAY/://}
         printf 'POST /charges/Xy?card=hunter HTTP/1.1\r\n' >&3; read <&3; echo $((n + 1)) >$LEASEHOLD_STATE/n";
-    let report = project.test(&["job", "--verify", "grep 2 $LEASEHOLD_STATE/n"], job);
+    let report =
+        project.test(&["job", "--fail-fast", "--verify", "grep 2 $LEASEHOLD_STATE/n"], job);
     report.has("verify_failed", "found", "HELD: POST /charges/*");
     let plan = project.read("counterexamples/job/verify_failed.toml");
     assert!(
@@ -575,7 +600,7 @@ fn it_does_not_matter_which_side_ends_a_tls_connection_first() {
     let job = r"load; lock; store; unlock; exec 3<>/dev/tcp/${PAY/://}
         if mkdir first 2>&-; then printf '\27\3\3\0\5soon\n' >&3; read <&3; else printf '\27\3\3\0\5late\n' >&3; fi
         printf '\27\3\3\0\23close_notify______\n' >&3";
-    project.verify(&["job"], job).has("verify_failed", "found", "count is 1");
+    project.verify(&["job", "--fail-fast"], job).has("verify_failed", "found", "count is 1");
 }
 
 #[test]
@@ -645,7 +670,7 @@ fn ctrl_c_ends_the_users_commands() {
         let project = Project::new();
         let arguments =
             ["test", "--quiet", option, "setsid sleep 600 & echo $! >pid; wait", "--", "true"];
-        let mut test = command(project.0.path(), &arguments).spawn().unwrap();
+        let mut test = command(project.folder.path(), &arguments).spawn().unwrap();
         assert!(eventually(|| project.read("pid").ends_with('\n')));
         signal(test.id(), "INT");
         assert!(!test.wait().unwrap().success());
@@ -720,5 +745,7 @@ fn a_pass_is_short_and_keeps_its_own_gaps_in_view() {
 #[ignore = "slow"]
 fn three_correct_copies_pass() {
     let verify = r#"test "$(redis-cli -u "$REDIS_URL" get count)" = 3"#;
-    Project::new().test(&["--verify", verify, "--copies", "3"], CORRECT).says(0, "Passed");
+    Project::without_waits()
+        .test(&["--verify", verify, "--copies", "3"], CORRECT)
+        .says(0, "Passed");
 }

@@ -1,6 +1,6 @@
 //! `leasehold test` on real servers, for programs whose work stops, and for causes that need evidence.
 
-use crate::test_hazards::Tested;
+use crate::test_hazards::{Tested, without_waits};
 
 #[track_caller]
 fn assert_found(tested: &Tested, name: &str, severity: &str, reason: &str) {
@@ -15,7 +15,13 @@ fn a_job_that_hangs_after_an_error_is_shown_with_what_it_still_sends() {
     let job = "until take lock:a; do
             [[ $reply == -* ]] && while true; do ask INCR beats; sleep 0.5; done; sleep 0.1
         done; release lock:a";
-    assert_found(&Tested::script(&[], job), "never_recovers", "warning", "still sends INCR beats");
+    let plan = "hazard = 'never_recovers'\nlock = 'lock:a'\nfaults = ['refusal acquire#1']";
+    assert_found(
+        &Tested::replay(plan, &[], job),
+        "never_recovers",
+        "warning",
+        "still sends INCR beats",
+    );
 }
 
 #[test]
@@ -29,7 +35,9 @@ fn a_renewer_that_outlives_an_error_of_the_work_is_found() {
             [ "$(redis INCR rows)" ] || { wait; exit 1; }
             echo "importing row $row"; sleep 0.1
         done; kill $!; release lock:a"#;
-    assert_found(&Tested::script(&[], job), "never_recovers", "warning", "still sends the renewal");
+    let plan = "hazard = 'never_recovers'\nlock = 'lock:a'\nfaults = ['short_outage renew#1']";
+    let tested = Tested::replay(plan, &[], job);
+    assert_found(&tested, "never_recovers", "warning", "still sends the renewal");
 }
 
 #[test]
@@ -37,7 +45,7 @@ fn a_renewer_that_outlives_an_error_of_the_work_is_found() {
 fn copies_that_block_each_other_at_redis_are_deadlocked() {
     let job = "pop() { ask SETNX $1:exists 1 || { ask BLPOP $1 0; for _ in 1 2 3 4; do read -r _ <&3; done; }; }
         pop gate; pop doc; ask LPUSH gate 1; sleep 0.1; pop gate; ask LPUSH doc 1; ask LPUSH gate 1";
-    let tested = Tested::script(&["--fail-fast", "--verify", "true"], job);
+    let tested = Tested::script(&without_waits(&["--fail-fast", "--verify", "true"]), job);
     assert_found(&tested, "lock_order_deadlock", "error", "blocked in BLPOP");
 }
 
@@ -46,12 +54,13 @@ fn copies_that_block_each_other_at_redis_are_deadlocked() {
 fn a_key_that_locks_out_the_next_run_is_found() {
     let overwrites = "take counter || exit 1; ask SET counter 7 EX 600; release counter";
     assert_found(
-        &Tested::script(&["--fail-fast"], overwrites),
+        &Tested::script(&without_waits(&["--fail-fast"]), overwrites),
         "key_left",
         "error",
         "its own token",
     );
-    let fails = Tested::script(&[], "ask SET lock:a $token NX EX 600 || exit 0; exit 1");
+    let fails =
+        Tested::script(&without_waits(&[]), "ask SET lock:a $token NX EX 600 || exit 0; exit 1");
     assert_found(&fails, "key_left", "warning", "it failed while it held lock:a");
 }
 
@@ -70,8 +79,10 @@ fn an_error_reply_names_the_cause_of_a_failed_run_unless_a_retry_has_worked() {
 #[ignore = "slow"]
 fn work_that_outlasts_an_unreleased_key_is_not_blamed_on_clocks() {
     let job = "until take site; do sleep 0.1; done; work; work; work; work";
-    let tested =
-        Tested::script(&["--fail-fast", "--allow", "works_after_pause,works_after_expiry"], job);
+    let tested = Tested::script(
+        &without_waits(&["--fail-fast", "--allow", "works_after_pause,works_after_expiry"]),
+        job,
+    );
     assert_found(&tested, "two_holders", "error", "outlasts the TTL of site");
 }
 
@@ -81,7 +92,7 @@ fn a_rival_has_a_token_in_place_of_a_placeholder() {
     let job = r#"swap="return redis.call('get',KEYS[1]) == '0' and redis.call('set',KEYS[1],ARGV[1],'EX',300)"
         ask SET lock:a 0 NX EX 300; ask EVAL "$swap" 1 lock:a $token || exit 0
         work; release lock:a"#;
-    let tested = Tested::script(&[], job);
+    let tested = Tested::script(&without_waits(&[]), job);
     assert_eq!(
         (tested.code, &tested.hazard("works_after_denial")["verdict"]),
         (0, &"clean".into()),
@@ -107,10 +118,10 @@ fn a_failed_run_is_shown_with_each_error_but_no_argument() {
 #[test]
 #[ignore = "slow"]
 fn a_failed_run_is_told_of_its_steps_without_a_lease() {
-    let outside = Tested::script(&[], "work; take lock:a; release lock:a; exit 1");
+    let outside = Tested::script(&without_waits(&[]), "work; take lock:a; release lock:a; exit 1");
     assert!(outside.summary().contains("steps came without the lock"), "{}", outside.summary());
     let inside = Tested::script(
-        &[],
+        &without_waits(&[]),
         "ask SET lock:a $token NX PX 90000; work; sleep 1; release lock:a; exit 1",
     );
     assert!(inside.json["refusal"]["timeline"].to_string().contains("10 steps with a lease"));

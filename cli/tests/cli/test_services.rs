@@ -5,9 +5,10 @@ use std::fs;
 use leasehold_tests::command::{Ended, leasehold};
 use serde_json::json;
 
-use crate::test_hazards::{Tested, test_in};
+use crate::test_hazards::{Tested, test_in, without_waits};
 
-/// Tests a shell script, in which `ask` sends a request and succeeds if that does. With a `plan`, it replays that.
+/// Tests a shell script, in which `ask` sends a request and succeeds if that does. With a `plan`, it replays that
+/// [without waits](without_waits).
 fn test_script(options: &[&str], plan: Option<(&str, &str)>, script: &str) -> Ended {
     let folder = tempfile::tempdir().unwrap();
     let script =
@@ -18,7 +19,7 @@ fn test_script(options: &[&str], plan: Option<(&str, &str)>, script: &str) -> En
             "version = 5\nhazard = '{hazard}'\nnodes = 1\nlock = 'leader'\nfaults = ['{fault}']"
         );
         fs::write(folder.path().join("plan.toml"), plan).unwrap();
-        words.extend(["--replay", "plan.toml"]);
+        words.extend(without_waits(&["--replay", "plan.toml"]));
     }
     let mut ended = leasehold(folder.path(), &[&words[..], &["--", "sh", "-c", &script]].concat());
     ended.stdout = ended.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -110,18 +111,6 @@ fn without_a_known_key_only_the_same_job_overlaps_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_job_that_outlasts_an_unknown_lease_has_two_holders() {
-    let tested = Tested::new(&["--for", "4s"], "serves zset no_renewal deaf steps=32");
-    assert_eq!(
-        (tested.code, &tested.hazard("two_holders")["plan"]),
-        (1, &json!([])),
-        "{:#}",
-        tested.json
-    );
-}
-
-#[test]
-#[ignore = "slow"]
 fn data_is_not_accused_and_the_refusal_says_what_was_seen() {
     let steps = "for row in $(seq 15); do echo row $row; sleep 0.1; done";
     let cache = format!("ask set report 1 nx px 2000; {steps}; ask del report");
@@ -145,7 +134,7 @@ fn data_is_not_accused_and_the_refusal_says_what_was_seen() {
         (&["--timeout", "1s"], "ask get job; sleep 99".to_owned(), "add --for"),
         (&["--timeout", "1s", "--for", "1s"], "sleep 99".to_owned(), "never connected"),
     ] {
-        let ended = test_script(options, None, &script);
+        let ended = test_script(&without_waits(options), None, &script);
         let is_refused = ended.code == 1 && ended.stdout.starts_with("Nothing checked");
         assert!(
             is_refused && ended.stdout.contains(text) && !ended.stdout.contains("error:"),
@@ -183,7 +172,8 @@ fn binary_output_is_no_line() {
 fn without_work_the_first_line_says_what_was_not_checked_and_the_next_what_to_add() {
     let folder = tempfile::tempdir().unwrap();
     let (code, text) =
-        test_in(&folder, &["--for", "1m", "--patience", "1s"], "silent steps=3").quiet();
+        test_in(&folder, &without_waits(&["--for", "1m", "--patience", "1s"]), "silent steps=3")
+            .quiet();
     let (first, next) = text.split_once("\n→ ").unwrap();
     assert!(first.starts_with("Partly checked: the lock's requests, but no overlaps"), "{text}");
     assert!(

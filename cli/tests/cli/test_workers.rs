@@ -9,6 +9,8 @@ use leasehold_tests::command::{Ended, command, leasehold};
 use leasehold_tests::eventually;
 use tempfile::TempDir;
 
+use crate::test_hazards::without_waits;
+
 const FUNCTIONS: &str = r#"
 r() { redis-cli -u "$REDIS_URL" "$@"; }
 lock() { until r set lock:job$OWN "token-of-${PROCESS:-$$}" nx px 600000 | grep -q OK; do sleep 0.05; done; }
@@ -56,6 +58,10 @@ impl Project {
     }
 
     fn test(&self, options: &[&[&str]], client: &str) -> Ended {
+        self.test_in_real_time(&[&without_waits(&options.concat())], client)
+    }
+
+    fn test_in_real_time(&self, options: &[&[&str]], client: &str) -> Ended {
         self.script("client", client);
         let start = ["test", "--quiet", "--patience", "1s"];
         let arguments = [&start[..], &options.concat(), &["--", "bash", "client"]];
@@ -76,8 +82,10 @@ fn assert_says(ended: &Ended, code: i32, texts: &[&str]) {
 fn a_worker_starts_once_and_its_output_is_checked() {
     let project = Project::new(FAULTY);
     let verify = ["--verify", "grep -q charged $LEASEHOLD_LOGS/worker.log"];
-    let ended = project
-        .test(&[&WORKER, &ONCE, &verify, &["--instances", "1", "--verbose"]], "queue; await");
+    let ended = project.test_in_real_time(
+        &[&WORKER, &ONCE, &verify, &["--instances", "1", "--verbose"]],
+        "queue; await",
+    );
     assert_says(&ended, 1, &["[ran_twice]", "a running worker", "--worker 'bash worker'"]);
     assert!(!ended.stdout.contains("check of the data failed"), "{ended:?}");
     // The second start may follow the scenario that kills a copy while it waits for its job.
@@ -154,7 +162,11 @@ fn a_key_of_a_server_gives_an_error_only_if_it_is_named_or_has_kept_a_copy_out()
     let project = Project::new("lock; load; pay; r del lock:job");
     let test = |options: &[&str]| project.test(&[&SERVE, options], "get 'bash job'");
     assert_says(&test(&[]), 0, &["[deleted_by_anothers_release]", "name it with --key"]);
-    assert_says(&test(&["--key", "lock:job"]), 1, &["[deleted_by_anothers_release]"]);
+    assert_says(
+        &test(&["--key", "lock:job", "--fail-fast"]),
+        1,
+        &["[deleted_by_anothers_release]"],
+    );
     assert_says(
         &test(&["--once", "charged", "--instances", "1"]),
         1,
@@ -173,7 +185,8 @@ fn a_server_with_one_token_for_all_its_leases_is_not_accused_by_its_own_key() {
 #[test]
 #[ignore = "slow"]
 fn a_web_server_queues_jobs_for_a_worker() {
-    let ended = Project::new(FAULTY).test(&[&SERVE, &WORKER, &ONCE], "get 'queue; await'");
+    let ended = Project::new(FAULTY)
+        .test(&[&SERVE, &WORKER, &ONCE, &["--fail-fast"]], "get 'queue; await'");
     assert_says(&ended, 1, &["[ran_twice]"]);
 }
 
@@ -225,7 +238,8 @@ fn a_broken_worker_is_an_error() {
 fn setup_may_fail_only_before_the_start() {
     let project = Project::new(FAULTY);
     project.script("setup", "get 'r del paid'");
-    let ended = project.test(&[&SERVE, &ONCE, &["--setup", "bash setup"]], "get 'bash job'");
+    let ended =
+        project.test(&[&SERVE, &ONCE, &["--setup", "bash setup", "--fail-fast"]], "get 'bash job'");
     assert_says(&ended, 1, &["[ran_twice]"]);
 
     let setup = ["--setup", "echo no table; exit 3"];
@@ -261,7 +275,7 @@ fn a_server_that_is_still_starting_gets_more_than_a_minute_nightly() {
     let serve =
         "for step in $(seq 62); do echo migration $step; sleep 1; done; echo >migrated; exit 7";
     let project = Project::new("");
-    let ended = project.test(&[&["--serve", serve]], "");
+    let ended = project.test_in_real_time(&[&["--serve", serve]], "");
     assert_eq!((ended.code, project.read("migrated").as_str()), (2, "\n"), "{ended:?}");
 }
 

@@ -2,7 +2,7 @@
 //! correct lock survives the same plan. That a campaign finds these plans is tested on the simulated jobs of
 //! `tools/program_tester`.
 
-use super::Tested;
+use super::{Tested, without_waits};
 
 #[track_caller]
 fn assert_plan_shows(mistake: &str, hazard: &str, nodes: usize, faults: &[&str]) {
@@ -11,8 +11,9 @@ fn assert_plan_shows(mistake: &str, hazard: &str, nodes: usize, faults: &[&str])
         "version = 2\nhazard = '{hazard}'\nnodes = {nodes}\nlock = 'orders:*'\nfaults = {faults:?}"
     );
     std::fs::write(&plan, text).unwrap();
+    let options = without_waits(&["--replay", plan.path().to_str().unwrap()]);
     for (arguments, verdict) in [(mistake, "found"), ("", "clean")] {
-        let tested = Tested::new(&["--replay", plan.path().to_str().unwrap()], arguments);
+        let tested = Tested::new(&options, arguments);
         let result = tested.hazard(hazard);
         assert_eq!(result["verdict"], verdict, "{arguments:?}: {result:#}");
     }

@@ -11,11 +11,16 @@ use tempfile::TempDir;
 
 /// The arguments of the home-made locks whose mistakes the simulation of `program_tester` also makes. Their runs are not stored.
 const SIMULATED: &[&str] = &[
-    "checks_batches tries_once no_renewal steps=15",
-    "plain_del blind_expire silent",
-    "random_key steps=8",
-    "trusts_errors steps=12",
+    "plain_del blind_expire silent steps=8",
+    "random_key no_renewal steps=8",
+    "trusts_errors no_renewal steps=8",
 ];
+
+const FOLDER_VARIABLE: &str = "LEASEHOLD_STORE_RUNS";
+
+pub(super) fn is_asked() -> bool {
+    std::env::var_os(FOLDER_VARIABLE).is_some()
+}
 
 pub(crate) struct Store {
     /// Has a file for each program.
@@ -25,7 +30,7 @@ pub(crate) struct Store {
 
 impl Store {
     pub(crate) fn if_asked() -> Option<Store> {
-        let folder = std::env::var_os("LEASEHOLD_STORE_RUNS")?.into();
+        let folder = std::env::var_os(FOLDER_VARIABLE)?.into();
         Some(Store { folder, logs: tempfile::tempdir().unwrap() })
     }
 
