@@ -27,7 +27,7 @@ pub(super) enum Found {
 pub(super) struct Waiters {
     sender: Sender,
     /// Each with the origin of its call, and how often it has fallen asleep.
-    threads: Vec<(u32, Origin, Option<String>)>,
+    threads: Vec<(u32, Origin, Option<u64>)>,
 }
 
 /// Where the user's own classes are: their sources below the current directory, once those have been listed.
