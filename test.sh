@@ -60,10 +60,12 @@ if [ -n "$missing" ]; then
 fi
 
 # Many tests only wait for servers most of the time.
-export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(getconf _NPROCESSORS_ONLN) * 2))}
+cores=$(getconf _NPROCESSORS_ONLN)
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((cores * 2))}
 
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
+logs=$(mktemp -d)
+log=$logs/all
+trap 'rm -rf "$logs"' EXIT
 
 # shellcheck source=.ci/tests.sh
 . .ci/tests.sh
@@ -77,9 +79,37 @@ fi
 status=0
 run() { cargo_test "$@" 2>&1 | tee -a "$log" || status=$?; }
 
+# Prints the folder and the path of each test program, each with a zero byte at its end.
+# shellcheck disable=SC2016
+test_programs() {
+    local runner='["sh", "-c", "printf \"%s\\000\" \"$PWD\" \"$0\""]'
+    cargo_test --tests --quiet --config "target.'cfg(all())'.runner = $runner"
+}
+
+# `run_program FOLDER PROGRAM` runs one test program as Cargo would. It prints the whole output only after a failure.
+run_program() {
+    local name=${2##*/} output
+    output=$logs/$name.log
+    if (cd "$1" && CARGO_MANIFEST_DIR=$1 "$2") >"$output" 2>&1 </dev/null; then
+        printf '%-28s %s\n' "${name%-*}" "$(sed -n 's/^test result: //p' "$output" | tail -n 1)"
+    else
+        cat "$output"
+        return 1
+    fi
+}
+
+# Cargo would run the test programs in turn, and leave the cores idle while one of them waits for servers.
+run_side_by_side() {
+    export logs
+    export -f run_program
+    test_programs | xargs -0 -n 2 -P "$cores" bash -c 'run_program "$@"' - || status=1
+    cat "$logs"/*.log >"$log"
+}
+
 if [ "$mode" = quick ]; then
     packages+=(--exclude leasehold-benches --exclude leasehold-examples)
-    LEASEHOLD_QUICK_TESTS=1 run --tests
+    cargo_test --tests --no-run
+    LEASEHOLD_QUICK_TESTS=1 run_side_by_side
 else
     # Without a target, Cargo also builds the examples, which some tests start.
     cargo_test --no-run
