@@ -40,8 +40,6 @@ mod slots;
 mod sorted_sets;
 mod streams;
 mod strings;
-#[cfg(test)]
-mod tests;
 mod tracking;
 mod transactions;
 mod unsupported;

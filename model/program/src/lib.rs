@@ -11,8 +11,6 @@ mod lifecycle;
 mod observation;
 mod parse;
 mod run;
-#[cfg(test)]
-mod tests;
 
 use std::collections::BTreeSet;
 use std::fmt;

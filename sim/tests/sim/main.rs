@@ -1,6 +1,7 @@
 //! Tests of the simulator: results, explanations and traces.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 
+mod advise;
 mod causes;
 mod corpus;
 mod determinism;

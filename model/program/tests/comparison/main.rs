@@ -4,5 +4,6 @@
 mod check;
 mod file;
 mod mishaps;
+mod program;
 mod remedies;
 mod timing;

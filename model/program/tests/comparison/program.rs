@@ -1,7 +1,9 @@
+//! The program by itself shows the mishaps of known mistakes, and none for a correct lock.
+
 use std::collections::BTreeSet;
 
-use crate::Mishap::{RenewsAfterRelease, TwoHolders, WorksWithoutLease};
-use crate::{NotCompared, Program};
+use leasehold_described_program::Mishap::{RenewsAfterRelease, TwoHolders, WorksWithoutLease};
+use leasehold_described_program::{NotCompared, Program};
 
 const CORRECT: &str = r#"
 library = "custom"

@@ -1,10 +1,11 @@
 //! Tests of the public interface, with the bytes that clients send.
+#![allow(clippy::unwrap_used, reason = "these are tests")]
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use leasehold_protocol::scripts::EXTEND;
-
-use super::*;
+use leasehold_simulated_redis::*;
 
 /// A server and the time.
 struct Test {
