@@ -5,6 +5,9 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs, io};
 
+// Cargo.toml names it only for its features.
+use syn as _;
+
 /// What results depend on, in a checkout.
 const SOURCES: [&str; 11] = [
     "src",

@@ -149,15 +149,53 @@ fn every_file_is_declared_as_a_module() {
     }
 }
 
+/// The manifest of the crate that has this source file.
+fn manifest_of(name: &str) -> String {
+    let manifests = Path::new(name).ancestors().map(|folder| folder.join("Cargo.toml"));
+    manifests.filter_map(|path| fs::read_to_string(root().join(path)).ok()).next().unwrap()
+}
+
+/// An empty test program takes time to compile, so crates without unit tests turn it off.
+#[test]
+fn crates_without_a_program_of_unit_tests_have_none() {
+    let mut checked = 0;
+    for (name, text) in FOLDERS.into_iter().flat_map(sources) {
+        let manifest = manifest_of(&name);
+        let library = manifest.split("\n\n").find(|table| table.contains("[lib]"));
+        if name.contains("/src/") && library.is_some_and(|table| table.contains("\ntest = false")) {
+            let has_test = text.contains("#[test]") || text.contains("#[tokio::test");
+            assert!(!has_test, "{name} has a test that never runs; remove `test = false`");
+            checked += 1;
+        }
+    }
+    assert!(checked > 0);
+}
+
+/// Debug assertions are off in the tests' build, unless `.cargo/config.toml` turns them on for a crate.
+#[test]
+fn the_tests_run_every_debug_assertion() {
+    let config = fs::read_to_string(root().join(".cargo/config.toml")).unwrap();
+    let is_on = |line: &&str| line.contains("debug-assertions = true");
+    let crates = config.lines().filter(is_on).map(|line| line.split([' ', '.']).next().unwrap());
+    let names = Vec::from_iter(crates.map(|name| format!("\nname = \"{name}\"\n")));
+    let mut checked = 0;
+    for (name, text) in FOLDERS.into_iter().flat_map(sources) {
+        if text.contains("debug_assert") && name != file!() {
+            let manifest = format!("\n{}", manifest_of(&name));
+            let is_listed = names.iter().any(|line| manifest.contains(line));
+            assert!(is_listed, "{name} needs `debug-assertions = true` in .cargo/config.toml");
+            checked += 1;
+        }
+    }
+    assert!(checked > 0);
+}
+
 /// Looking for doc tests takes time even where there are none, so most crates turn them off.
 #[test]
 fn crates_without_doc_tests_have_no_examples() {
     let mut checked = 0;
     for (name, text) in FOLDERS.into_iter().flat_map(sources) {
-        let manifests = Path::new(&name).ancestors().map(|folder| folder.join("Cargo.toml"));
-        let manifest =
-            manifests.filter_map(|path| fs::read_to_string(root().join(path)).ok()).next();
-        if !manifest.unwrap().contains("doctest = false") {
+        if !manifest_of(&name).contains("doctest = false") {
             continue;
         }
         let comments = text

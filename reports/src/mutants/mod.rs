@@ -76,7 +76,7 @@ pub(crate) fn run(limits: &Limits, folder: &Path) -> Result<ExitStatus, Failure>
     let bar = progress_bar(trials.len() as u64, false);
     let mut results = Vec::with_capacity(trials.len());
     for (trial, campaign) in trials.iter().zip(&campaigns) {
-        debug_assert_eq!(trial.mutant, campaign.mutant);
+        assert_eq!(trial.mutant, campaign.mutant);
         bar.set_message(trial.mutant.name());
         let on_progress = |states: usize| {
             bar.set_prefix(format!("{states} states"));
