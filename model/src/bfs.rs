@@ -9,7 +9,7 @@
 //! read-only. Then they insert the successors, one thread per shard, in the order of the batch.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, BuildHasherDefault};
+use std::hash::Hasher;
 
 use hashbrown::HashTable;
 use leasehold_world::{PortableHasher, Property, PropertySet};
@@ -79,11 +79,10 @@ struct Shard<const N: usize, const C: usize> {
 /// The visited states, and the nearest one that breaks each property.
 pub struct Search<const N: usize, const C: usize> {
     shards: Vec<Shard<N, C>>,
+    /// The number of nodes in the scope. The world may have room for more.
+    nodes: usize,
     pub outcome: Outcome,
 }
-
-/// Decides which of the shortest counterexamples is found.
-const HASHER: BuildHasherDefault<PortableHasher> = BuildHasherDefault::new();
 
 fn shard_of(hash: u64) -> usize {
     (hash >> 32) as usize % SHARDS
@@ -140,6 +139,7 @@ pub fn search<const N: usize, const C: usize>(
     };
     let mut search = Search {
         shards: std::iter::repeat_with(shard).take(SHARDS).collect(),
+        nodes: model.scope.config.nodes().into(),
         outcome: Outcome::Exhausted,
     };
     search.insert_initial_state(model);
@@ -171,9 +171,16 @@ pub fn search<const N: usize, const C: usize>(
 type Successors<const N: usize, const C: usize> = Vec<Vec<Successor<N, C>>>;
 
 impl<const N: usize, const C: usize> Search<N, C> {
+    /// The hash decides which of the shortest counterexamples is found, so unused nodes must not change it.
+    fn hash_of(&self, state: &TickWorld<N, C>) -> u64 {
+        let mut hasher = PortableHasher::default();
+        state.hash_with_nodes(self.nodes, &mut hasher);
+        hasher.finish()
+    }
+
     fn insert_initial_state(&mut self, model: &WorldModel<N, C>) {
         let state = model.start();
-        let hash = HASHER.hash_one(state);
+        let hash = self.hash_of(&state);
         let shard = shard_of(hash);
         let parent = VisitId { index: 0, shard: shard as u8 };
         let reached = Successor { hash, visit: Visit { state, parent } };
@@ -219,7 +226,7 @@ impl<const N: usize, const C: usize> Search<N, C> {
             state.enabled(&model.scope, &mut steps);
             for &step in &steps {
                 let next = &model.step(state, step);
-                let hash = HASHER.hash_one(next);
+                let hash = self.hash_of(next);
                 let at = |index: &u32| &successors[*index as usize];
                 if reached.find(hash, |index| at(index).visit.state == *next).is_none()
                     && !self.shards[shard_of(hash)].contains(hash, next)
@@ -276,7 +283,7 @@ impl<const N: usize, const C: usize> Search<N, C> {
 
     /// The index of `state` in [`states`](Self::states); `None` if it was not visited.
     pub fn number_of(&self, state: &TickWorld<N, C>) -> Option<usize> {
-        let hash = HASHER.hash_one(state);
+        let hash = self.hash_of(state);
         let shard = shard_of(hash);
         let before: usize = self.shards[..shard].iter().map(|shard| shard.visits.len()).sum();
         self.shards[shard].find(hash, state).map(|index| before + index as usize)

@@ -152,9 +152,9 @@ impl Hasher for Packing {
 }
 
 /// The pipes and restart guards of a client. The hash of an array would not be inlined.
-struct Connections<'a, I, const N: usize>(&'a [Pipe; N], &'a [I; N]);
+struct Connections<'a, I>(&'a [Pipe], &'a [I]);
 
-impl<I: Hash, const N: usize> Hash for Connections<'_, I, N> {
+impl<I: Hash> Hash for Connections<'_, I> {
     #[inline(always)]
     fn hash<H: Hasher>(&self, state: &mut H) {
         for pipe in self.0 {
@@ -168,13 +168,21 @@ impl<I: Hash, const N: usize> Hash for Connections<'_, I, N> {
 
 impl<I: Hash, const N: usize, const C: usize> Hash for World<I, N, C> {
     fn hash<H: Hasher>(&self, state: &mut H) {
+        self.hash_with_nodes(N, state);
+    }
+}
+
+impl<I: Hash, const N: usize, const C: usize> World<I, N, C> {
+    /// Hashes the state as a world that has room for only the first `nodes` would.
+    #[inline(always)]
+    pub fn hash_with_nodes(&self, nodes: usize, state: &mut impl Hasher) {
         let mut all = Packing::of(&(&self.faults, &self.recovery, self.violations));
         let mut add = |part: u64| all = folded_product(all, GOLDEN_RATIO) ^ part;
-        self.nodes.iter().for_each(|node| add(Packing::of(node)));
+        self.nodes[..nodes].iter().for_each(|node| add(Packing::of(node)));
         for ((client, pipes), guards) in
             self.clients.iter().zip(&self.pipes).zip(&self.guarded_until)
         {
-            add(Packing::of(&Connections(pipes, guards)));
+            add(Packing::of(&Connections(&pipes[..nodes], &guards[..nodes])));
             add(Packing::of(client));
         }
         if !self.tickets.last.is_none() {

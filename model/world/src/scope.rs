@@ -627,25 +627,3 @@ impl Scope {
         self.mutant.map_or_else(|| lease.deadline(), |mutant| mutant.deadline(lease))
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use crate::{Property, Trace, replay};
-
-    #[test]
-    fn a_broken_contract_is_a_violation_that_names_its_clause() {
-        let text = r#"leasehold trace 1
-unit ticks
-scope {"nodes":3,"ttl":4,"roles":[{"starts":1}],"mutant":"quorum-less-one"}
-1 start c0
-2 run c0 n0 #0
-3 reply c0 n0 #0
-end 3"#;
-        let mut trace: Trace = text.parse().unwrap();
-        // The wrong quorum stays in the configuration, as it would after a regression.
-        trace.scope.mutant = None;
-        let replayed = replay(&trace).unwrap();
-        assert!(replayed.broken.contains(&(3, Property::Contract)));
-        assert!(replayed.frames[2].line.note.contains("VIOLATES the clause"));
-    }
-}

@@ -9,7 +9,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use leasehold_world::{ReplayError, Trace, TraceError, replay};
+use leasehold_world::{Property, ReplayError, Trace, TraceError, replay};
 use proptest::prelude::*;
 
 /// The counterexamples in the repository, with their file names.
@@ -306,4 +306,21 @@ end 20"#,
     assert!(replayed.frames[19].line.note.contains("lock already taken"));
     let broken: Vec<&str> = replayed.broken.iter().map(|(_, property)| property.name()).collect();
     assert_eq!(broken, ["renewal_after_stop", "release_overtakes_renewal", "report_after_stop"]);
+}
+
+#[test]
+fn a_broken_contract_is_a_violation_that_names_its_clause() {
+    let text = r#"leasehold trace 1
+unit ticks
+scope {"nodes":3,"ttl":4,"roles":[{"starts":1}],"mutant":"quorum-less-one"}
+1 start c0
+2 run c0 n0 #0
+3 reply c0 n0 #0
+end 3"#;
+    let mut trace: Trace = text.parse().unwrap();
+    // The wrong quorum stays in the configuration, as it would after a regression.
+    trace.scope.mutant = None;
+    let replayed = replay(&trace).unwrap();
+    assert!(replayed.broken.contains(&(3, Property::Contract)));
+    assert!(replayed.frames[2].line.note.contains("VIOLATES the clause"));
 }
