@@ -93,7 +93,7 @@ impl Header {
 /// Splits one line. Unlike in strict CSV, a record stays in one field even if its quotes are not doubled.
 pub(super) fn csv(line: &[u8], delimiter: u8) -> Vec<Field> {
     let words = record::head(line).map(|head| head.words);
-    let Some(words) = words.filter(|words| !words.starts_with(b"\"\"")) else {
+    let Some(words) = words.filter(|words| !has_doubled_quotes(words)) else {
         return split(line, delimiter);
     };
     let (words, rest) = words.split_at(length_of_command(words, delimiter));
@@ -105,6 +105,11 @@ pub(super) fn csv(line: &[u8], delimiter: u8) -> Vec<Field> {
     }
     fields.extend(later);
     fields
+}
+
+/// Whether a command has its quotes doubled, as in a field of CSV. `"" "a"` begins with an empty word instead.
+fn has_doubled_quotes(words: &[u8]) -> bool {
+    matches!(words, [b'"', b'"', next, ..] if *next != b' ')
 }
 
 /// The length of the command that begins `words`. One that is damaged or escaped takes the rest of the line.

@@ -95,6 +95,14 @@ fn damaged_log() -> impl Strategy<Value = Vec<u8>> {
     })
 }
 
+#[test]
+fn an_empty_first_word_does_not_make_a_line_a_row_of_a_table() {
+    for delimiter in [",", ";", "a,b"] {
+        let line = format!("0.000000 [0 h:1] \"\" \"{delimiter}\"\n");
+        assert_eq!(parse(&line), [(0, vec![vec![], delimiter.as_bytes().to_vec()])]);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(leasehold_test_size::sized(500, 3_000)))]
 
