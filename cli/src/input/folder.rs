@@ -10,7 +10,7 @@ use crate::exit::Failure;
 /// The files with this extension, sorted by path. Follows symbolic links, and leaves out hidden
 /// files and folders, such as those of editors and macOS.
 pub(crate) fn files_below(folder: &Path, extension: &str) -> Result<Vec<PathBuf>, Failure> {
-    let walk = WalkDir::new(folder).follow_links(true).sort_by_file_name().into_iter();
+    let walk = WalkDir::new(folder).follow_links(true).into_iter();
     let mut files = Vec::new();
     for entry in walk.filter_entry(|entry| entry.depth() == 0 || !entry.is_hidden()) {
         match entry {
@@ -31,6 +31,7 @@ pub(crate) fn files_below(folder: &Path, extension: &str) -> Result<Vec<PathBuf>
         }
     }
     files.retain(|file| file.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension)));
+    files.sort();
     Ok(files)
 }
 
