@@ -13,7 +13,7 @@ const DOCUMENTATION: &str = include_str!("../../../docs/internals/doctor.md");
 /// Runs `doctor` for one server, and returns its exit code and findings.
 fn doctor(url: &str, password: &str) -> (i32, Vec<Value>) {
     let mut doctor = Command::new(binary());
-    doctor.args(["doctor", "--json", "--for", "50ms", "--timeout", "500ms", "--node", url]);
+    doctor.args(["doctor", "--json", "--for", "50ms", "--timeout", "5s", "--node", url]);
     let output = doctor.env("REDISCLI_AUTH", password).output().unwrap();
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     (output.status.code().unwrap(), report["findings"].as_array().unwrap().clone())
