@@ -187,5 +187,5 @@ fn invalid_clocks_are_refused_with_a_remedy() {
         let text = format!("library = 'leasehold'\nttl = '8s'\nclocks.{clocks}");
         Folder::with("lock.toml", text).expect("check lock.toml", 2, remedy);
     }
-    Folder::with("unused", "").expect("explain 'clock skew'", 0, "[clocks]");
+    Folder::with("unused", "").expect("explain clock_jumped", 0, "[clocks]");
 }

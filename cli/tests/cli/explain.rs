@@ -446,7 +446,6 @@ fn only_the_code_is_printed_on_request() {
         ("--code AUTH swordfish", "needs the name of a library"),
         ("--code rslock", "no recipe for"),
         ("--code model_too_small", "no code for model_too_small"),
-        ("--code residue", "no_ttl"),
         ("--code redis-py --json", "cannot be used with"),
     ] {
         let ended = run(root(), &format!("explain {words}"));

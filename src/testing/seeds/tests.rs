@@ -217,7 +217,7 @@ fn only_a_long_pause_outlasts_a_lease_that_a_task_has_just_checked() {
 fn faults_are_spread_over_short_and_long_work() {
     for length_ms in [50, 3_600_000] {
         let seeds = Seeds::new(0..10).nodes(1).client(Client::builder().ttl(ms(120_000)));
-        let test = |sim: Sim| async move {
+        let test = move |sim: Sim| async move {
             let process = sim.process(move |process| async move {
                 let _guard = process.client().acquire("key").await;
                 sleep(ms(length_ms)).await;

@@ -196,7 +196,7 @@ fn clocks_can_be_moved() {
     nodes.ask(0, "FAKE JUMP 10s 1").unwrap();
     assert_eq!(nodes.ask(1, "GET lock"), Ok(None));
     assert_eq!(nodes.ask(0, "GET lock"), Ok(Some("holder-a".to_owned())));
-    nodes.ask(0, "fake advance -10s").unwrap();
+    nodes.ask(0, "fake jump -10s").unwrap();
     let ttl_ms: u64 = nodes.ask(0, "PTTL lock").unwrap().unwrap().parse().unwrap();
     assert!((14_000..=15_000).contains(&ttl_ms), "{ttl_ms}");
 }

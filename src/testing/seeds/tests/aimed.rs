@@ -112,7 +112,7 @@ fn hold(until: Until) -> Column {
 }
 
 /// Plays a column at the first request with this name, and returns whether its event has come.
-fn ends_as_aimed<R: Future<Output = TestResult>>(
+fn ends_as_aimed<R: Future<Output = TestResult> + 'static>(
     test: fn(Sim) -> R,
     name: &str,
     column: Column,
