@@ -17,7 +17,7 @@ pub mod relay;
 pub mod tls;
 mod waiting;
 
-pub use leasehold_test_servers::{Clock, Program, RigError, TIMEOUT, eventually, now};
+pub use leasehold_test_servers::{Clock, Program, TIMEOUT, TestServerError, eventually, now};
 pub use waiting::{await_work, lengthening};
 
 /// A TTL that is longer than any test, for leases that must not expire.
@@ -147,7 +147,7 @@ impl DerefMut for Server {
 }
 
 /// Returns the value of `result`. Panics with a readable message if it is an error.
-pub fn done<T>(result: Result<T, RigError>) -> T {
+pub fn done<T>(result: Result<T, TestServerError>) -> T {
     result.unwrap_or_else(|error| panic!("{error}"))
 }
 

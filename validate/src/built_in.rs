@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use leasehold_test_servers::RigError;
+use leasehold_test_servers::TestServerError;
 use leasehold_world::Trace;
 
 /// The name and text of each of these files in a directory.
@@ -59,12 +59,12 @@ const VIOLATIONS: &[(&str, &str)] = files!("violations/traces":
 ///
 /// # Errors
 /// If one of them is malformed.
-pub fn built_in_traces() -> Result<Vec<(PathBuf, Trace)>, RigError> {
+pub fn built_in_traces() -> Result<Vec<(PathBuf, Trace)>, TestServerError> {
     let mut traces = Vec::new();
     for (group, files) in [("scenarios", SCENARIOS), ("violations", VIOLATIONS)] {
         for (name, text) in files {
             let trace =
-                text.parse().map_err(|error| RigError::Setup(format!("{name}: {error}")))?;
+                text.parse().map_err(|error| TestServerError::Setup(format!("{name}: {error}")))?;
             traces.push((PathBuf::from(group).join(name), trace));
         }
     }

@@ -14,12 +14,12 @@ use std::fmt;
 
 use leasehold::conformance::{Capabilities, LeaseCommands, kill, load_extend_script};
 use leasehold_protocol::{Command, Extend, Mutant};
-use leasehold_test_servers::{Clock, Connection, Program, Replica, RigError, Server};
+use leasehold_test_servers::{Clock, Connection, Program, Replica, Server, TestServerError};
 use leasehold_world::message::Link;
 use leasehold_world::narrate::{said, verb};
 use leasehold_world::{
-    Effects, Executed, Property, Scope, Step, Trace, Transition, Value, Visitor, World, WorldTime,
-    narrate, visit,
+    Effects, Executed, Property, ReplayError, Scope, Step, Trace, Transition, Value, Visitor,
+    World, WorldTime, narrate, visit,
 };
 use redis::{Value as Reply, cmd};
 use serde::Serialize;
@@ -110,7 +110,7 @@ impl Replayer {
     ///
     /// # Errors
     /// If the program is missing or does not start, or on a platform without controlled clocks.
-    pub fn start(program: Program) -> Result<Replayer, RigError> {
+    pub fn start(program: Program) -> Result<Replayer, TestServerError> {
         let node = Node::start(program)?;
         let version = node.server.version()?;
         Ok(Replayer { program, version, nodes: vec![node] })
@@ -125,13 +125,13 @@ impl Replayer {
     ///
     /// # Errors
     /// If a server fails, or the model does not allow a step of the trace.
-    pub fn replay(&mut self, trace: &Trace) -> Result<ServerReplay, RigError> {
+    pub fn replay(&mut self, trace: &Trace) -> Result<ServerReplay, TestServerError> {
         let scope = &trace.scope;
         let replay = self.begin(trace)?;
-        visit(scope, &trace.unit, replay)?
+        visit(scope, &trace.unit, replay).map_err(replay_error)?
     }
 
-    fn begin<'a>(&'a mut self, trace: &'a Trace) -> Result<Replay<'a>, RigError> {
+    fn begin<'a>(&'a mut self, trace: &'a Trace) -> Result<Replay<'a>, TestServerError> {
         let scope = &trace.scope;
         let count = usize::from(scope.config.nodes());
         while self.nodes.len() < count {
@@ -169,8 +169,12 @@ struct Connections {
     failed: Vec<Connection>,
 }
 
+fn replay_error(error: ReplayError) -> TestServerError {
+    TestServerError::Replay(Box::new(error))
+}
+
 impl Visitor for Replay<'_> {
-    type Output = Result<ServerReplay, RigError>;
+    type Output = Result<ServerReplay, TestServerError>;
 
     fn visit<I: WorldTime, const N: usize, const C: usize>(
         mut self,
@@ -179,7 +183,8 @@ impl Visitor for Replay<'_> {
         let trace = self.trace;
         let mut last = world;
         for (transition, line) in world.replay(trace).zip(&trace.steps) {
-            let Transition { number, step, effects, after, broken, .. } = transition?;
+            let Transition { number, step, effects, after, broken, .. } =
+                transition.map_err(replay_error)?;
             last = after;
             self.result.steps.push(ReplayedStep {
                 elapsed: after.clients[0].now.offset(),
@@ -213,7 +218,7 @@ impl Replay<'_> {
         world: &World<I, N, C>,
         step: &Step<I, N, C>,
         effects: &Effects<I>,
-    ) -> Result<(), RigError> {
+    ) -> Result<(), TestServerError> {
         if let Some(executed) = &effects.executed {
             let ttl_us = scope.config_of(executed.client).ttl() * unit_us::<I>();
             // Redis keeps a key for up to a millisecond longer than its TTL. In ticks the model is
@@ -280,7 +285,7 @@ impl Replay<'_> {
         executed: &Executed,
         plain: Option<PlainCommand>,
         ttl_ms: u64,
-    ) -> Result<(), RigError> {
+    ) -> Result<(), TestServerError> {
         let Executed { client, node, command, value, answer: expected, stray, .. } = *executed;
         if command == Command::Kill {
             return self.kill_failed_connections(client, node);
@@ -329,12 +334,12 @@ impl Replay<'_> {
     }
 
     /// Kills the failed connections of a client, so that no command on them can run any more.
-    fn kill_failed_connections(&mut self, client: u8, node: u8) -> Result<(), RigError> {
+    fn kill_failed_connections(&mut self, client: u8, node: u8) -> Result<(), TestServerError> {
         let connections = self.connections.entry((client, node)).or_default();
         for mut failed in std::mem::take(&mut connections.failed) {
             let id = failed.ask(&[cmd("CLIENT").arg("ID").clone()])?;
             let [Reply::Int(id)] = id[..] else {
-                return Err(RigError::Unexpected(format!("{id:?} to CLIENT ID")));
+                return Err(TestServerError::Unexpected(format!("{id:?} to CLIENT ID")));
             };
             let mut bytes = Vec::new();
             kill(&mut bytes, id);
@@ -359,7 +364,7 @@ impl Replay<'_> {
         client: u8,
         node: u8,
         stray: bool,
-    ) -> Result<&mut Connection, RigError> {
+    ) -> Result<&mut Connection, TestServerError> {
         let Connections { current, failed } = self.connections.entry((client, node)).or_default();
         match (failed.last_mut(), current) {
             (Some(failed), _) if stray => Ok(failed),
@@ -374,7 +379,7 @@ impl Replay<'_> {
     fn compare_keys<I: WorldTime, const N: usize, const C: usize>(
         &mut self,
         world: &World<I, N, C>,
-    ) -> Result<(), RigError> {
+    ) -> Result<(), TestServerError> {
         let mut all = Vec::with_capacity(self.nodes.len());
         for number in 0..self.nodes.len() as u8 {
             let modelled = &world.nodes[usize::from(number)];
@@ -445,10 +450,10 @@ fn unit_us<I: WorldTime>() -> i64 {
 }
 
 /// Returns the lease, in the library's format, that stands for `value` of the model.
-fn lease(value: Value) -> Result<LeaseCommands, RigError> {
+fn lease(value: Value) -> Result<LeaseCommands, TestServerError> {
     let mut token = [0; 12];
     token[..2].copy_from_slice(&[value.client() + 1, value.generation()]);
-    LeaseCommands::new(&[KEY], token).ok_or(RigError::Closed)
+    LeaseCommands::new(&[KEY], token).ok_or(TestServerError::Closed)
 }
 
 /// A server, and a connection that inspects and prepares it.
@@ -469,11 +474,11 @@ struct Node {
 }
 
 impl Node {
-    fn start(program: Program) -> Result<Node, RigError> {
+    fn start(program: Program) -> Result<Node, TestServerError> {
         Node::new(Server::start_with_clock(program, &[])?, Clock::START_US)
     }
 
-    fn new(server: Server, origin_us: i64) -> Result<Node, RigError> {
+    fn new(server: Server, origin_us: i64) -> Result<Node, TestServerError> {
         let admin = Some(Connection::open(&server)?);
         Ok(Node {
             server,
@@ -487,7 +492,7 @@ impl Node {
     }
 
     /// Empties the server for the next trace.
-    fn reset(&mut self, extend: Extend) -> Result<(), RigError> {
+    fn reset(&mut self, extend: Extend) -> Result<(), TestServerError> {
         self.replicas.clear();
         self.old_primary = None;
         if self.admin.is_none() {
@@ -502,11 +507,11 @@ impl Node {
         self.set_script(true, extend)
     }
 
-    fn clock(&self) -> Result<&Clock, RigError> {
-        self.server.clock().ok_or(RigError::NoClock)
+    fn clock(&self) -> Result<&Clock, TestServerError> {
+        self.server.clock().ok_or(TestServerError::NoClock)
     }
 
-    fn set_clock(&self, us: i64) -> Result<(), RigError> {
+    fn set_clock(&self, us: i64) -> Result<(), TestServerError> {
         self.old_primary.iter().try_for_each(|old| old.set_clock(us))?;
         let replicas = self.replicas.iter().filter_map(|replica| replica.server().clock());
         replicas.chain([self.clock()?]).try_for_each(|clock| clock.set(self.origin_us + us))
@@ -516,14 +521,14 @@ impl Node {
         self.admin.is_some()
     }
 
-    fn ask(&mut self, command: &redis::Cmd) -> Result<Reply, RigError> {
-        let admin = self.admin.as_mut().ok_or(RigError::Closed)?;
+    fn ask(&mut self, command: &redis::Cmd) -> Result<Reply, TestServerError> {
+        let admin = self.admin.as_mut().ok_or(TestServerError::Closed)?;
         admin.send(&command.get_packed_command())?;
         admin.reply()
     }
 
     /// Loads or flushes the extend script, unless the server is already in that state.
-    fn set_script(&mut self, present: bool, extend: Extend) -> Result<(), RigError> {
+    fn set_script(&mut self, present: bool, extend: Extend) -> Result<(), TestServerError> {
         if present == self.has_script || !self.is_up() {
             return Ok(());
         }
@@ -531,32 +536,32 @@ impl Node {
         if !present {
             return self.ask(cmd("SCRIPT").arg("FLUSH")).map(drop);
         }
-        let admin = self.admin.as_mut().ok_or(RigError::Closed)?;
+        let admin = self.admin.as_mut().ok_or(TestServerError::Closed)?;
         let mut load = Vec::new();
         load_extend_script(&mut load, extend);
         admin.send(&load)?;
         let sha = redis::from_redis_value(admin.reply()?)
-            .map_err(|error| RigError::Unexpected(format!("{error} to SCRIPT LOAD")))?;
+            .map_err(|error| TestServerError::Unexpected(format!("{error} to SCRIPT LOAD")))?;
         self.capabilities = Capabilities::for_scripts(Some(sha));
         Ok(())
     }
 
     /// Kills the server. With `keeps` it saves its keys first, and loads them when it restarts.
-    fn crash(&mut self, keeps: bool) -> Result<(), RigError> {
+    fn crash(&mut self, keeps: bool) -> Result<(), TestServerError> {
         let dump = self.server.directory().join(DUMP);
         if keeps && self.ask(&cmd("SAVE"))? != Reply::Okay {
-            return Err(RigError::Unexpected("an error to SAVE".to_owned()));
+            return Err(TestServerError::Unexpected("an error to SAVE".to_owned()));
         }
         self.server.kill();
         (self.admin, self.has_script) = (None, false);
         if !keeps && dump.exists() {
             std::fs::remove_file(dump)
-                .map_err(RigError::system("deleting the saved keys of a server"))?;
+                .map_err(TestServerError::system("deleting the saved keys of a server"))?;
         }
         Ok(())
     }
 
-    fn start_replicas(&mut self, count: u8) -> Result<(), RigError> {
+    fn start_replicas(&mut self, count: u8) -> Result<(), TestServerError> {
         let replicas = (0..count).map(|_| Replica::start(&self.server));
         self.replicas = replicas.collect::<Result<_, _>>()?;
         self.replicas.last().into_iter().for_each(Replica::interrupt);
@@ -564,14 +569,14 @@ impl Node {
     }
 
     /// Waits until all replicas have all data, and interrupts the replication to the last one again.
-    fn replicate(&mut self) -> Result<(), RigError> {
+    fn replicate(&mut self) -> Result<(), TestServerError> {
         if self.old_primary.take().is_some() {
             // A demoted primary drops its data, so it is like a new replica.
             self.replicas.push(Replica::start(&self.server)?);
         }
-        let last = self.replicas.last().ok_or(RigError::Closed)?;
+        let last = self.replicas.last().ok_or(TestServerError::Closed)?;
         last.resume();
-        let admin = self.admin.as_mut().ok_or(RigError::Closed)?;
+        let admin = self.admin.as_mut().ok_or(TestServerError::Closed)?;
         // Since Redis 7.2, WAIT covers only what precedes the last write of its connection.
         admin.ask(&[cmd("INCR").arg("replications").clone()])?;
         confirmed_replicas(admin, self.replicas.len() as u8)?;
@@ -581,7 +586,7 @@ impl Node {
 
     /// Kills the server, and continues with the replica that lags as the new primary of `count`
     /// replicas.
-    fn fail_over(&mut self, count: u8, ahead_us: i64) -> Result<(), RigError> {
+    fn fail_over(&mut self, count: u8, ahead_us: i64) -> Result<(), TestServerError> {
         self.server.kill();
         *self = self.successor(ahead_us)?;
         self.start_replicas(count)
@@ -589,7 +594,7 @@ impl Node {
 
     /// Like [`fail_over`](Self::fail_over), but the server keeps running. Both primaries have one
     /// replica less than `count`.
-    fn promote(&mut self, count: u8, ahead_us: i64) -> Result<(), RigError> {
+    fn promote(&mut self, count: u8, ahead_us: i64) -> Result<(), TestServerError> {
         let mut successor = self.successor(ahead_us)?;
         for _ in 1..count {
             successor.replicas.push(Replica::start(&successor.server)?);
@@ -599,14 +604,14 @@ impl Node {
     }
 
     /// Makes the replica that lags a primary, with a clock that is ahead by `ahead_us`.
-    fn successor(&mut self, ahead_us: i64) -> Result<Node, RigError> {
-        let replica = self.replicas.pop().ok_or(RigError::Closed)?;
+    fn successor(&mut self, ahead_us: i64) -> Result<Node, TestServerError> {
+        let replica = self.replicas.pop().ok_or(TestServerError::Closed)?;
         let successor = Node::new(replica.promote()?, self.origin_us + ahead_us)?;
         successor.clock()?.step(ahead_us)?;
         Ok(successor)
     }
 
-    fn restart(&mut self) -> Result<(), RigError> {
+    fn restart(&mut self) -> Result<(), TestServerError> {
         self.server.restart()?;
         self.admin = Some(Connection::open(&self.server)?);
         Ok(())
@@ -615,11 +620,11 @@ impl Node {
 
 /// Waits until at least `count` replicas have confirmed the commands sent on this connection. Returns
 /// how many have.
-fn confirmed_replicas(connection: &mut Connection, count: u8) -> Result<u64, RigError> {
+fn confirmed_replicas(connection: &mut Connection, count: u8) -> Result<u64, TestServerError> {
     let replies = connection.ask(&[cmd("WAIT").arg(count).arg(0).clone()])?;
     match replies[..] {
         [Reply::Int(confirmed)] => Ok(u64::try_from(confirmed).unwrap_or(0)),
-        _ => Err(RigError::Unexpected(format!("{replies:?} to WAIT"))),
+        _ => Err(TestServerError::Unexpected(format!("{replies:?} to WAIT"))),
     }
 }
 
@@ -653,7 +658,7 @@ scope {{"lifecycle":"joined","transport":"fifo","extend":"touch","nodes":1,"ttl"
         text.parse().unwrap()
     }
 
-    fn replay(trace: &Trace) -> Result<ServerReplay, RigError> {
+    fn replay(trace: &Trace) -> Result<ServerReplay, TestServerError> {
         Replayer::start(Program::Redis)?.replay(trace)
     }
 

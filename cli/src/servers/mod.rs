@@ -10,12 +10,13 @@ pub(crate) mod worker;
 use std::path::Path;
 
 use leasehold::{BadUrl, Endpoint};
-use leasehold_test_servers::RigError;
+use leasehold_test_servers::TestServerError;
+use leasehold_world::ReplayError;
 
 use crate::exit::Failure;
 
-impl From<RigError> for Failure {
-    fn from(error: RigError) -> Self {
+impl From<TestServerError> for Failure {
+    fn from(error: TestServerError) -> Self {
         Failure::Server(error.to_string())
     }
 }
@@ -55,9 +56,11 @@ pub(crate) fn endpoints(urls: &[String]) -> Result<Vec<Endpoint>, BadUrl> {
 }
 
 /// The failure of a trace that could not be replayed on servers.
-pub(crate) fn replay_failure(path: &Path, error: RigError) -> Failure {
-    if let RigError::Replay(error) = error {
-        Failure::Replay { path: path.to_owned(), error }
+pub(crate) fn replay_failure(path: &Path, error: TestServerError) -> Failure {
+    if let TestServerError::Replay(cause) = &error
+        && let Some(error) = cause.downcast_ref::<ReplayError>()
+    {
+        Failure::Replay { path: path.to_owned(), error: error.clone() }
     } else {
         Failure::Server(format!("{}: {error}", path.display()))
     }

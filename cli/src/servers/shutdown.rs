@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leasehold_processes::job::signals::Arrivals;
-use leasehold_test_servers::RigError;
+use leasehold_test_servers::TestServerError;
 use rustix::process::Signal;
 use tokio::time::sleep;
 
@@ -16,7 +16,7 @@ impl Signals {
     /// From now on these signals do not end the process.
     pub(crate) fn new() -> Result<Signals, Failure> {
         let arrivals = Arrivals::of(&[Signal::INT, Signal::TERM]);
-        Ok(Signals(arrivals.map_err(|error| RigError::System { what: "signals", error })?))
+        Ok(Signals(arrivals.map_err(|error| TestServerError::System { what: "signals", error })?))
     }
 }
 

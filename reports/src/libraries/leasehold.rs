@@ -6,7 +6,7 @@ use leasehold::Retry;
 use leasehold::{Client, ExtendError, Guard, Loss, Vote, Votes};
 use leasehold_test_servers::monotonic_us;
 use leasehold_test_servers::rng::duration;
-use leasehold_test_servers::{RigError, TIMEOUT, block_on};
+use leasehold_test_servers::{TIMEOUT, TestServerError, block_on};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use tokio::time::{sleep, timeout};
@@ -18,8 +18,8 @@ use leasehold_validate::worker::{Event, EventKind};
 ///
 /// # Errors
 /// If an argument is wrong or a server cannot be reached.
-pub fn run_leasehold(arguments: &[String]) -> Result<(), RigError> {
-    let wrong = || RigError::Unexpected(format!("{arguments:?}"));
+pub fn run_leasehold(arguments: &[String]) -> Result<(), TestServerError> {
+    let wrong = || TestServerError::Unexpected(format!("{arguments:?}"));
     let [workload, key, ttl_ms, tasks, run_ms, seed, guard, urls @ ..] = arguments else {
         return Err(wrong());
     };

@@ -21,7 +21,7 @@ pub use trial::{Counts, Trial};
 use std::ffi::OsString;
 
 use leasehold_interop::Paths;
-use leasehold_test_servers::RigError;
+use leasehold_test_servers::TestServerError;
 use leasehold_test_servers::proxy::Rule;
 use serde::Serialize;
 use strum::IntoStaticStr;
@@ -94,7 +94,7 @@ pub struct LibraryComparison {
 pub fn compare_libraries(
     options: &Options,
     progress: &mut dyn FnMut(&str),
-) -> Result<LibraryComparison, RigError> {
+) -> Result<LibraryComparison, TestServerError> {
     let (mut trials, mut skipped) = (Vec::new(), Vec::new());
     for &library in &options.libraries {
         let name = library.name();
@@ -102,7 +102,7 @@ pub fn compare_libraries(
         let program = match library.program(options) {
             Ok(program) => program,
             Err(why) if options.all_required || library.is_leasehold() => {
-                return Err(RigError::Library { library: name, why });
+                return Err(TestServerError::Library { library: name, why });
             }
             Err(why) => {
                 skipped.push((library, why));
@@ -145,7 +145,7 @@ impl Faults {
         if self == Faults::Restarts { 1_000 } else { 200 }
     }
 
-    fn rules(self) -> Result<Vec<Rule>, RigError> {
+    fn rules(self) -> Result<Vec<Rule>, TestServerError> {
         let rules: &[&str] = match self {
             Faults::Delays | Faults::Restarts => &[],
             Faults::Mixed => &[
@@ -159,6 +159,6 @@ impl Faults {
             }
         };
         let rules = ["delay 1ms..5ms"].iter().chain(rules);
-        rules.map(|rule| rule.parse().map_err(RigError::from)).collect()
+        rules.map(|rule| rule.parse().map_err(TestServerError::from)).collect()
     }
 }

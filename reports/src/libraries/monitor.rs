@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use leasehold_test_servers::{RigError, Server, TIMEOUT};
+use leasehold_test_servers::{Server, TIMEOUT, TestServerError};
 
 /// Records the commands of one server until the recording is stopped or the server ends.
 #[derive(Debug)]
@@ -20,8 +20,8 @@ pub(super) struct Monitor {
 }
 
 impl Monitor {
-    pub(super) fn start(server: &Server) -> Result<Monitor, RigError> {
-        let failed = || RigError::system("starting MONITOR on a server");
+    pub(super) fn start(server: &Server) -> Result<Monitor, TestServerError> {
+        let failed = || TestServerError::system("starting MONITOR on a server");
         let mut stream = UnixStream::connect(server.socket()).map_err(failed())?;
         stream.write_all(b"MONITOR\r\n").map_err(failed())?;
         stream.set_read_timeout(Some(TIMEOUT)).map_err(failed())?;
@@ -29,7 +29,7 @@ impl Monitor {
         let mut reply = String::new();
         reader.read_line(&mut reply).map_err(failed())?;
         if reply.trim_end() != "+OK" {
-            return Err(RigError::Unexpected(format!("{reply:?} to MONITOR")));
+            return Err(TestServerError::Unexpected(format!("{reply:?} to MONITOR")));
         }
         // A short timeout, so that the thread regularly checks whether it is stopped.
         let poll_interval = Duration::from_millis(50);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use leasehold_test_servers::monotonic_us;
 use leasehold_test_servers::processes::killed_with_parent;
 use leasehold_test_servers::proxy::Proxy;
-use leasehold_test_servers::{Program, RigError, Server, now};
+use leasehold_test_servers::{Program, Server, TestServerError, now};
 use serde::Serialize;
 
 use super::counting::count;
@@ -77,7 +77,7 @@ pub(super) fn run(
     program: &[OsString],
     library: Library,
     (workload, faults): (Workload, Faults),
-) -> Result<Trial, RigError> {
+) -> Result<Trial, TestServerError> {
     let mut nodes = (0..NODES).map(|_| Node::start()).collect::<Result<Vec<_>, _>>()?;
     let run_ms = if faults == Faults::Restarts { 2 * options.trial_ms } else { options.trial_ms };
     let (programs, tasks) = workload.size();
@@ -110,7 +110,7 @@ pub(super) fn run(
         if ended.events.is_empty() {
             let line = ended.stderr.trim().lines().last().unwrap_or_default();
             let message = format!("{} reported no events, only \"{line}\"", library.name());
-            return Err(RigError::Unexpected(message));
+            return Err(TestServerError::Unexpected(message));
         }
         let is_done = ended.events.iter().any(|event| event.event == EventKind::Done);
         counts.ended_badly += u64::from(!is_done || !ended.status.success());
@@ -140,7 +140,7 @@ pub(super) fn run(
 }
 
 /// Waits for `duration`. With [`Faults::Restarts`], two servers restart after each interval.
-fn wait(nodes: &mut [Node], faults: Faults, duration: Duration) -> Result<(), RigError> {
+fn wait(nodes: &mut [Node], faults: Faults, duration: Duration) -> Result<(), TestServerError> {
     let started = now();
     let mut next = 0;
     while faults == Faults::Restarts && started.elapsed() + RESTART_INTERVAL < duration {
@@ -190,13 +190,13 @@ struct Node {
 }
 
 impl Node {
-    fn start() -> Result<Node, RigError> {
+    fn start() -> Result<Node, TestServerError> {
         let server = Server::start(Program::Redis, &[])?;
         let monitor = Monitor::start(&server)?;
         Ok(Node { server, monitor, logs: Vec::new() })
     }
 
-    fn restart(&mut self) -> Result<(), RigError> {
+    fn restart(&mut self) -> Result<(), TestServerError> {
         self.server.restart()?;
         let before = std::mem::replace(&mut self.monitor, Monitor::start(&self.server)?);
         self.logs.push(before.stop());

@@ -85,11 +85,8 @@ fn the_shortest_ttl_that_loses_few_enough_is_recommended() {
     let advise = |request: &Request| request.advise(&|_| {}).unwrap();
     let quiet = Request { max_losses_per_day: 2.0, ..quiet() };
     assert_eq!(advise(&quiet).recommended, Some(Setting::default_for(TTL / 2)));
-    let pauses = Request {
-        pause_every: HOUR / 6,
-        pause_length: Quantiles::constant(15_000_000),
-        ..quiet
-    };
+    let pauses =
+        Request { pause_every: HOUR / 6, pause_length: Quantiles::constant(15_000_000), ..quiet };
     let advice = advise(&pauses);
     assert_eq!(advice.recommended.map(|setting| setting.ttl), Some(4 * TTL), "{advice:?}");
     let long_pauses = Request { pause_length: Quantiles::constant(9 * TTL), ..pauses };

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use leasehold_test_servers::RigError;
+use leasehold_test_servers::TestServerError;
 
 /// Why a command or a run could not be played. Each text is complete, with its remedy.
 #[derive(Debug, thiserror::Error)]
@@ -21,13 +21,13 @@ pub enum Error {
     Json(serde_json::Error),
 }
 
-impl From<RigError> for Error {
-    fn from(error: RigError) -> Error {
+impl From<TestServerError> for Error {
+    fn from(error: TestServerError) -> Error {
         Error::System(error.to_string())
     }
 }
 
 /// Names what was being done when a system call failed, such as "starting a shell".
 pub(crate) fn system(what: &'static str) -> impl FnOnce(io::Error) -> Error {
-    move |error| RigError::System { what, error }.into()
+    move |error| TestServerError::System { what, error }.into()
 }

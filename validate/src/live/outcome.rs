@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use leasehold::ConnectError;
-use leasehold_test_servers::RigError;
+use leasehold_test_servers::TestServerError;
 use leasehold_world::ReplayError;
 use serde::Serialize;
 
@@ -140,5 +140,5 @@ pub enum LiveError {
     },
     /// A system call failed.
     #[error(transparent)]
-    System(#[from] RigError),
+    System(#[from] TestServerError),
 }

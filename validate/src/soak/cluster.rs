@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use leasehold_test_servers::monotonic_us;
 use leasehold_test_servers::processes::killed_with_parent;
-use leasehold_test_servers::{Proxy, RigError, Server, TIMEOUT};
+use leasehold_test_servers::{Proxy, Server, TIMEOUT, TestServerError};
 use rustix::process::Signal;
 
 use super::recordings::{Recordings, check_recordings};
@@ -33,7 +33,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) fn start(soak: &Soak, drift_ppm: i64) -> Result<Cluster, RigError> {
+    pub(super) fn start(soak: &Soak, drift_ppm: i64) -> Result<Cluster, TestServerError> {
         let mut cluster = Cluster {
             servers: Vec::new(),
             proxies: Vec::new(),
@@ -48,7 +48,7 @@ impl Cluster {
         };
         for _ in 0..NODES {
             let server = Server::start_with_clock(soak.program, &[])?;
-            server.clock().ok_or(RigError::NoClock)?.run(drift_ppm)?;
+            server.clock().ok_or(TestServerError::NoClock)?.run(drift_ppm)?;
             cluster.servers.push(server);
         }
         for index in 0..WORKERS {
@@ -63,12 +63,12 @@ impl Cluster {
     }
 
     /// Starts a worker that connects through the proxies of worker `index`.
-    fn start_worker(&mut self, index: usize) -> Result<Worker, RigError> {
+    fn start_worker(&mut self, index: usize) -> Result<Worker, TestServerError> {
         let number = self.result.workers;
         self.result.workers += 1;
         let directory = self.directory.join(number.to_string());
         fs::create_dir(&directory)
-            .map_err(RigError::system("creating a directory for recordings"))?;
+            .map_err(TestServerError::system("creating a directory for recordings"))?;
         let mut command = killed_with_parent(&self.command);
         command.args([self.seed.to_string(), number.to_string()]);
         command.args(self.proxies[index].iter().map(Proxy::url));
@@ -77,7 +77,11 @@ impl Cluster {
     }
 
     /// Starts a new worker in place of worker `index`, and kills the old one or asks it to end.
-    pub(super) fn replace_worker(&mut self, index: usize, kills: bool) -> Result<(), RigError> {
+    pub(super) fn replace_worker(
+        &mut self,
+        index: usize,
+        kills: bool,
+    ) -> Result<(), TestServerError> {
         let number = self.result.workers;
         let next = self.start_worker(index)?;
         let worker = std::mem::replace(&mut self.workers[index], next);
@@ -85,11 +89,16 @@ impl Cluster {
         self.end_worker(worker, ended, kills)
     }
 
-    pub(super) fn signal(&self, index: usize, signal: Signal) -> Result<(), RigError> {
+    pub(super) fn signal(&self, index: usize, signal: Signal) -> Result<(), TestServerError> {
         self.workers[index].signal(signal)
     }
 
-    fn end_worker(&mut self, worker: Worker, number: usize, kills: bool) -> Result<(), RigError> {
+    fn end_worker(
+        &mut self,
+        worker: Worker,
+        number: usize,
+        kills: bool,
+    ) -> Result<(), TestServerError> {
         let ended = worker.end(if kills { Duration::ZERO } else { TIMEOUT })?;
         self.holdings.extend(holdings(number, &ended.events, monotonic_us()));
         self.result.add_events(&ended.events);
@@ -103,7 +112,7 @@ impl Cluster {
     }
 
     /// Ends all workers and checks their events, their recordings and the keys that are left.
-    pub(super) fn stop(mut self) -> Result<SoakResult, RigError> {
+    pub(super) fn stop(mut self) -> Result<SoakResult, TestServerError> {
         // All at once, or the last tries of each would compete with all that go on.
         self.workers.iter_mut().for_each(Worker::ask_to_end);
         let workers: Vec<(Worker, usize)> =
@@ -118,7 +127,8 @@ impl Cluster {
             self.result.keys_left += keys.len() as u64;
         }
         for thread in self.recordings {
-            let panicked = |_| RigError::Unexpected("a panic while checking recordings".to_owned());
+            let panicked =
+                |_| TestServerError::Unexpected("a panic while checking recordings".to_owned());
             self.result.recordings.add(thread.join().map_err(panicked)?);
         }
         self.result.errors.append(&mut self.result.recordings.errors);

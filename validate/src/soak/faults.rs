@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use leasehold_test_servers::proxy::Rule;
 use leasehold_test_servers::rng::number;
-use leasehold_test_servers::{RigError, now};
+use leasehold_test_servers::{TestServerError, now};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use rustix::process::Signal;
@@ -56,7 +56,7 @@ impl FaultInjector {
     }
 
     /// Injects a fault into a server, and sometimes one into a worker.
-    pub(super) fn inject(&mut self, cluster: &mut Cluster) -> Result<(), RigError> {
+    pub(super) fn inject(&mut self, cluster: &mut Cluster) -> Result<(), TestServerError> {
         let (server, worker) = (self.index(NODES), self.index(WORKERS));
         let faulty = self.servers.iter().flatten().count();
         if faulty < MAX_FAULTY_SERVERS && self.servers[server].is_none() {
@@ -75,7 +75,7 @@ impl FaultInjector {
         &mut self,
         cluster: &mut Cluster,
         index: usize,
-    ) -> Result<&'static str, RigError> {
+    ) -> Result<&'static str, TestServerError> {
         let server = &mut cluster.servers[index];
         let until = now() + Duration::from_millis(number(&mut self.rng, 100..3_000));
         let (outage, fault) = match self.index(8) {
@@ -97,7 +97,7 @@ impl FaultInjector {
             }
             4 => {
                 let drift_ppm = number(&mut self.rng, 0..2 * MAX_DRIFT_PPM) as i64;
-                let clock = server.clock().ok_or(RigError::NoClock)?;
+                let clock = server.clock().ok_or(TestServerError::NoClock)?;
                 clock.run(self.drift_ppm + drift_ppm - MAX_DRIFT_PPM as i64)?;
                 return Ok("the drift of a server's clock changes");
             }
@@ -112,7 +112,7 @@ impl FaultInjector {
         &mut self,
         cluster: &Cluster,
         server: usize,
-    ) -> Result<&'static str, RigError> {
+    ) -> Result<&'static str, TestServerError> {
         let rng = &mut self.rng;
         let (min, late, nth) = (number(rng, 0..20), number(rng, 200..3_000), number(rng, 1..20));
         let max = min + number(rng, 0..200);
@@ -148,7 +148,7 @@ impl FaultInjector {
         &mut self,
         cluster: &mut Cluster,
         index: usize,
-    ) -> Result<Option<&'static str>, RigError> {
+    ) -> Result<Option<&'static str>, TestServerError> {
         Ok(match self.index(60) {
             0..=5 => {
                 cluster.signal(index, Signal::STOP)?;
@@ -169,7 +169,7 @@ impl FaultInjector {
     }
 
     /// Ends the faults that are due, or all faults.
-    pub(super) fn end(&mut self, cluster: &mut Cluster, all: bool) -> Result<(), RigError> {
+    pub(super) fn end(&mut self, cluster: &mut Cluster, all: bool) -> Result<(), TestServerError> {
         let now = now();
         for (index, slot) in self.servers.iter_mut().enumerate() {
             let Some((outage, _)) = slot.take_if(|(_, until)| all || *until <= now) else {

@@ -23,7 +23,7 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
 
-use leasehold_test_servers::{Program, RigError, now};
+use leasehold_test_servers::{Program, TestServerError, now};
 use serde::Serialize;
 
 use cluster::Cluster;
@@ -113,7 +113,10 @@ impl Soak {
     ///
     /// # Errors
     /// If a server, a proxy or a worker does not start, or no longer responds.
-    pub fn run(self, progress: &mut dyn FnMut(Duration) -> bool) -> Result<SoakResult, RigError> {
+    pub fn run(
+        self,
+        progress: &mut dyn FnMut(Duration) -> bool,
+    ) -> Result<SoakResult, TestServerError> {
         let drift_ppm = if self.fast_clocks { 3_000_000 } else { 0 };
         let mut cluster = Cluster::start(&self, drift_ppm)?;
         let mut faults = FaultInjector::new(self.seed, drift_ppm);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use leasehold::{AcquireError, Client, Guard, Loss};
 use leasehold_test_servers::rng::{duration, number};
-use leasehold_test_servers::{RigError, TIMEOUT, block_on, now};
+use leasehold_test_servers::{TIMEOUT, TestServerError, block_on, now};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use tokio::sync::watch;
@@ -28,8 +28,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 ///
 /// # Errors
 /// If an argument is wrong, or the client cannot connect.
-pub fn run_worker(arguments: &[String]) -> Result<(), RigError> {
-    let wrong = || RigError::Unexpected(format!("{arguments:?}"));
+pub fn run_worker(arguments: &[String]) -> Result<(), TestServerError> {
+    let wrong = || TestServerError::Unexpected(format!("{arguments:?}"));
     let [seed, worker, urls @ ..] = arguments else { return Err(wrong()) };
     let number = |text: &String| text.parse::<u64>().map_err(|_| wrong());
     let (seed, worker) = (number(seed)?, number(worker)?);
@@ -52,7 +52,7 @@ pub fn run_worker(arguments: &[String]) -> Result<(), RigError> {
         }
         running.join_all().await;
         let released = client.shutdown().await;
-        released.map(drop).map_err(|error| RigError::Unexpected(error.to_string()))
+        released.map(drop).map_err(|error| TestServerError::Unexpected(error.to_string()))
     })
 }
 

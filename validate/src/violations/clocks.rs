@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use leasehold::Retry;
 use leasehold::{AcquireError, Client, Guard, Vote};
-use leasehold_test_servers::{Program, RigError, Server, block_on};
+use leasehold_test_servers::{Program, Server, TestServerError, block_on};
 
 use super::restart::hold_at_two;
 use super::{KEY, Outcome, both_hold, builder, servers, values};
@@ -13,7 +13,7 @@ const TTL: Duration = Duration::from_secs(30);
 
 /// A holds the lock at two of three nodes. If `jumps` is true, the clock of the second node jumps
 /// past the end of A's lease. Then B makes one attempt to acquire the lock.
-pub(super) fn jump(program: Program, jumps: bool) -> Result<Outcome, RigError> {
+pub(super) fn jump(program: Program, jumps: bool) -> Result<Outcome, TestServerError> {
     let servers = servers(program, 3)?;
     block_on(async move {
         let client = || builder(&servers).ttl(TTL);
@@ -22,7 +22,7 @@ pub(super) fn jump(program: Program, jumps: bool) -> Result<Outcome, RigError> {
         if jumps {
             // By more than the TTL sent to the server, which is longer than that of the lease.
             let by_us = 2 * TTL.as_micros() as i64;
-            servers[1].clock().ok_or(RigError::NoClock)?.step(by_us)?;
+            servers[1].clock().ok_or(TestServerError::NoClock)?.step(by_us)?;
         }
         let of_first = values(&servers)?;
         let (happened, evidence) = match second.lock(KEY).retry(Retry::NEVER).acquire().await {
@@ -62,7 +62,7 @@ struct IdleClient {
 }
 
 impl IdleClient {
-    fn connect(servers: &[Server]) -> Result<IdleClient, RigError> {
+    fn connect(servers: &[Server]) -> Result<IdleClient, TestServerError> {
         let runtime = leasehold_test_servers::runtime()?;
         let floor = Duration::from_millis(2);
         let client = builder(servers).ttl(DRIFT_TTL).drift(FACTOR_PPM, floor);
@@ -70,16 +70,16 @@ impl IdleClient {
         Ok(IdleClient { runtime, client })
     }
 
-    fn acquire(&self) -> Result<Guard, RigError> {
+    fn acquire(&self) -> Result<Guard, TestServerError> {
         Ok(self.runtime.block_on(self.client.lock(KEY).no_renewal().acquire())?)
     }
 }
 
 /// Two clients acquire the lock alternately, each as soon as the key of the other has expired.
 /// Measured on the clock of this process, only one may hold it at a time.
-pub(super) fn drift(program: Program, ahead_ppm: i64) -> Result<Outcome, RigError> {
+pub(super) fn drift(program: Program, ahead_ppm: i64) -> Result<Outcome, TestServerError> {
     let servers = servers(program, 1)?;
-    servers[0].clock().ok_or(RigError::NoClock)?.run(ahead_ppm)?;
+    servers[0].clock().ok_or(TestServerError::NoClock)?.run(ahead_ppm)?;
     let clients = [IdleClient::connect(&servers)?, IdleClient::connect(&servers)?];
     let mut overlap = Duration::ZERO;
     let mut gap = Duration::MAX;

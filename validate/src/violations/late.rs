@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use leasehold::AcquireError;
-use leasehold_test_servers::{Program, RigError, block_on};
+use leasehold_test_servers::{Program, TestServerError, block_on};
 use leasehold_world::{Property, Trace, counted};
 
 use super::{KEY, Outcome, builder, calls, servers};
@@ -44,14 +44,15 @@ pub(super) const RENEWAL_WITH_LEASEHOLD: [&str; 3] = [
 ];
 
 /// Replays traces and looks for orphans and zombies. The servers must not deviate from a trace.
-pub(super) fn replay(program: Program, traces: &[&str]) -> Result<Outcome, RigError> {
+pub(super) fn replay(program: Program, traces: &[&str]) -> Result<Outcome, TestServerError> {
     let mut replayer = Replayer::start(program)?;
     let mut left = 0;
     for text in traces {
-        let trace: Trace = text.parse().map_err(|error| RigError::Setup(format!("{error}")))?;
+        let trace: Trace =
+            text.parse().map_err(|error| TestServerError::Setup(format!("{error}")))?;
         let replayed = replayer.replay(&trace)?;
         if let Some(difference) = replayed.difference {
-            return Err(RigError::Setup(difference.to_string()));
+            return Err(TestServerError::Setup(difference.to_string()));
         }
         let is_leftover = |(_, property): &(usize, &str)| {
             [Property::NoOrphan, Property::NoZombie]
@@ -62,7 +63,7 @@ pub(super) fn replay(program: Program, traces: &[&str]) -> Result<Outcome, RigEr
         match (replayed.violations.iter().any(is_leftover), stored) {
             (true, _) => left += 1,
             (false, "-") => {}
-            (false, stored) => return Err(RigError::Setup(format!("{stored} is left"))),
+            (false, stored) => return Err(TestServerError::Setup(format!("{stored} is left"))),
         }
     }
     let runs = counted(traces.len(), "run");
@@ -75,7 +76,7 @@ pub(super) fn replay(program: Program, traces: &[&str]) -> Result<Outcome, RigEr
 
 /// The library stops waiting for a paused server, and sends the release on the same connection as
 /// the `SET`. Then the server resumes and runs both.
-pub(super) fn paused_server(program: Program) -> Result<Outcome, RigError> {
+pub(super) fn paused_server(program: Program) -> Result<Outcome, TestServerError> {
     let servers = servers(program, 1)?;
     let server = &servers[0];
     block_on(async {
@@ -86,7 +87,7 @@ pub(super) fn paused_server(program: Program) -> Result<Outcome, RigError> {
         let denied = client.try_acquire(KEY).await;
         server.resume()?;
         if !matches!(denied, Err(AcquireError::Unavailable { .. })) {
-            return Err(RigError::Setup("the acquisition was not denied".to_owned()));
+            return Err(TestServerError::Setup("the acquisition was not denied".to_owned()));
         }
         // The client's task sends the release when it is next scheduled.
         let mut waited = Duration::ZERO;
@@ -96,7 +97,7 @@ pub(super) fn paused_server(program: Program) -> Result<Outcome, RigError> {
         }
         let (sets, releases) = (calls(server, "set")?, calls(server, "eval")?);
         if sets != 1 || releases == 0 {
-            return Err(RigError::Setup(format!("{sets} SETs and {releases} releases ran")));
+            return Err(TestServerError::Setup(format!("{sets} SETs and {releases} releases ran")));
         }
         let left: Option<String> = server.query(&["GET", KEY])?;
         let stored = if left.is_some() { "a key is left" } else { "no key is left" };

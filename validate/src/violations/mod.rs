@@ -14,7 +14,7 @@ use std::time::Duration;
 use std::ffi::OsString;
 
 use leasehold::Client;
-use leasehold_test_servers::{Program, RigError, Server};
+use leasehold_test_servers::{Program, Server, TestServerError};
 use serde::Serialize;
 
 /// The key of all cases.
@@ -31,7 +31,7 @@ pub struct Case {
     pub violation: &'static str,
     /// Whether the violation must happen. If false, it must not happen.
     pub expected: bool,
-    run: fn(&Setup) -> Result<Outcome, RigError>,
+    run: fn(&Setup) -> Result<Outcome, TestServerError>,
 }
 
 /// All cases. Each violation is followed by the same schedule with the assumption intact, if there
@@ -142,7 +142,7 @@ impl Case {
     ///
     /// # Errors
     /// If a server or a client fails, or the schedule does not take its intended course.
-    pub fn run(&self, setup: &Setup) -> Result<Outcome, RigError> {
+    pub fn run(&self, setup: &Setup) -> Result<Outcome, TestServerError> {
         (self.run)(setup)
     }
 }
@@ -167,15 +167,15 @@ pub struct Outcome {
 
 /// Starts servers whose clocks run normally and that report an uptime of at least a minute, so that
 /// the restart guard accepts them.
-fn servers(program: Program, count: usize) -> Result<Vec<Server>, RigError> {
+fn servers(program: Program, count: usize) -> Result<Vec<Server>, TestServerError> {
     let server = |_| {
         let server = Server::start_with_clock(program, &[])?;
-        let clock = server.clock().ok_or(RigError::NoClock)?;
+        let clock = server.clock().ok_or(TestServerError::NoClock)?;
         clock.step(60_000_000)?;
         clock.run(0)?;
         let is_up = || uptime_s(&server).is_ok_and(|uptime| uptime >= 60);
         if !leasehold_test_servers::eventually(is_up) {
-            return Err(RigError::Timeout {
+            return Err(TestServerError::Timeout {
                 what: "waiting for a server to report an uptime of a minute",
             });
         }
@@ -184,7 +184,7 @@ fn servers(program: Program, count: usize) -> Result<Vec<Server>, RigError> {
     (0..count).map(server).collect()
 }
 
-fn uptime_s(server: &Server) -> Result<i64, RigError> {
+fn uptime_s(server: &Server) -> Result<i64, TestServerError> {
     Ok(server.info("server")?.get("uptime_in_seconds").unwrap_or(0))
 }
 
@@ -203,19 +203,19 @@ fn builder_for(urls: impl IntoIterator<Item = String>) -> leasehold::Builder {
 }
 
 /// Returns how often a server has run a command.
-fn calls(server: &Server, command: &str) -> Result<u64, RigError> {
+fn calls(server: &Server, command: &str) -> Result<u64, TestServerError> {
     let stats: Option<String> = server.info("commandstats")?.get(&format!("cmdstat_{command}"));
     let calls = |stats: String| stats.strip_prefix("calls=")?.split(',').next()?.parse().ok();
     Ok(stats.and_then(calls).unwrap_or(0))
 }
 
 /// The value of the key at each server.
-fn values(servers: &[Server]) -> Result<Vec<Option<String>>, RigError> {
+fn values(servers: &[Server]) -> Result<Vec<Option<String>>, TestServerError> {
     servers.iter().map(|server| server.query(&["GET", KEY])).collect()
 }
 
 /// The evidence for two holders: how many servers store the key for B. `of_a` are the [`values`] before B's attempt.
-fn both_hold(servers: &[Server], of_a: &[Option<String>]) -> Result<String, RigError> {
+fn both_hold(servers: &[Server], of_a: &[Option<String>]) -> Result<String, TestServerError> {
     let is_of_b = |value: &&Option<String>| value.is_some() && !of_a.contains(value);
     let stored = values(servers)?.iter().filter(is_of_b).count();
     Ok(format!("A and B hold; B has {stored} of {} servers", servers.len()))

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use leasehold_test_servers::monotonic_us;
 use leasehold_test_servers::processes::{Process, spawn};
-use leasehold_test_servers::{RigError, TIMEOUT};
+use leasehold_test_servers::{TIMEOUT, TestServerError};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
@@ -92,9 +92,10 @@ pub struct Worker {
 
 impl Worker {
     /// Starts a worker. It runs until its standard input is closed or its work is done.
-    pub fn start(mut command: Command) -> Result<Worker, RigError> {
+    pub fn start(mut command: Command) -> Result<Worker, TestServerError> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut process = spawn(command).map_err(RigError::system("starting a worker process"))?;
+        let mut process =
+            spawn(command).map_err(TestServerError::system("starting a worker process"))?;
         let (stdout, stderr) = (process.take_stdout(), process.take_stderr());
         let (on_event, first_event) = mpsc::sync_channel(1);
         let events = thread::spawn(move || {
@@ -116,8 +117,8 @@ impl Worker {
     }
 
     /// Sends the worker a signal.
-    pub fn signal(&self, signal: Signal) -> Result<(), RigError> {
-        self.process.signal(signal).map_err(RigError::system("sending a signal to a worker"))
+    pub fn signal(&self, signal: Signal) -> Result<(), TestServerError> {
+        self.process.signal(signal).map_err(TestServerError::system("sending a signal to a worker"))
     }
 
     /// Tells the worker to end, and does not wait for that.
@@ -126,8 +127,9 @@ impl Worker {
     }
 
     /// Closes the worker's standard input, waits until it exits, and kills it after `timeout`.
-    pub fn end(mut self, timeout: Duration) -> Result<WorkerOutput, RigError> {
-        let status = self.process.end(timeout).map_err(RigError::system("waiting for a worker"))?;
+    pub fn end(mut self, timeout: Duration) -> Result<WorkerOutput, TestServerError> {
+        let status =
+            self.process.end(timeout).map_err(TestServerError::system("waiting for a worker"))?;
         let events = self.events.join().unwrap_or_default();
         Ok(WorkerOutput { status, events, stderr: self.stderr.join().unwrap_or_default() })
     }

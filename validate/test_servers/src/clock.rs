@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::RigError;
+use crate::TestServerError;
 
 /// The library that a server preloads; empty on platforms that it does not support.
 const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/libleasehold_clock.so"));
@@ -50,15 +50,16 @@ impl Clock {
 
     /// Creates a clock that is frozen at [`START_US`](Self::START_US), with its files in
     /// `directory`.
-    pub(crate) fn create(directory: &Path) -> Result<Clock, RigError> {
+    pub(crate) fn create(directory: &Path) -> Result<Clock, TestServerError> {
         if LIBRARY.is_empty() {
-            return Err(RigError::NoClock);
+            return Err(TestServerError::NoClock);
         }
         let library = directory.join("clock.so");
         std::fs::write(&library, LIBRARY)
-            .map_err(RigError::system("writing the library of a clock"))?;
+            .map_err(TestServerError::system("writing the library of a clock"))?;
         let path = directory.join("clock");
-        let file = File::create(&path).map_err(RigError::system("creating the file of a clock"))?;
+        let file =
+            File::create(&path).map_err(TestServerError::system("creating the file of a clock"))?;
         let state = State { version: 0, wall_us: 0, monotonic_us: 0, rate_ppm: 0 };
         let clock = Clock { library, path, file, state: Mutex::new(state) };
         clock.set(Clock::START_US)?;
@@ -79,7 +80,7 @@ impl Clock {
     ///
     /// # Errors
     /// If the file of the clock cannot be written.
-    pub fn set(&self, wall_us: i64) -> Result<(), RigError> {
+    pub fn set(&self, wall_us: i64) -> Result<(), TestServerError> {
         self.update(|state| state.wall_us = wall_us)
     }
 
@@ -87,7 +88,7 @@ impl Clock {
     ///
     /// # Errors
     /// If the file of the clock cannot be written.
-    pub fn step(&self, by_us: i64) -> Result<(), RigError> {
+    pub fn step(&self, by_us: i64) -> Result<(), TestServerError> {
         self.update(|state| state.wall_us += by_us)
     }
 
@@ -95,7 +96,7 @@ impl Clock {
     ///
     /// # Errors
     /// If the file of the clock cannot be written.
-    pub fn run(&self, drift_ppm: i64) -> Result<(), RigError> {
+    pub fn run(&self, drift_ppm: i64) -> Result<(), TestServerError> {
         self.update(|state| state.rate_ppm = NORMAL_RATE_PPM + drift_ppm)
     }
 
@@ -103,7 +104,7 @@ impl Clock {
     ///
     /// # Errors
     /// If the file of the clock cannot be written.
-    pub fn freeze(&self) -> Result<(), RigError> {
+    pub fn freeze(&self) -> Result<(), TestServerError> {
         self.update(|state| state.rate_ppm = 0)
     }
 
@@ -113,7 +114,7 @@ impl Clock {
     }
 
     /// Writes a new state. The version is odd during the write, so that no server uses half of it.
-    fn update(&self, change: impl FnOnce(&mut State)) -> Result<(), RigError> {
+    fn update(&self, change: impl FnOnce(&mut State)) -> Result<(), TestServerError> {
         let mut state = self.locked();
         let now_us = monotonic_us();
         state.wall_us = state.at(now_us);
@@ -123,7 +124,7 @@ impl Clock {
             let bytes: Vec<u8> = words.iter().flat_map(|word| word.to_ne_bytes()).collect();
             self.file
                 .write_all_at(&bytes, offset)
-                .map_err(RigError::system("writing the file of a clock"))
+                .map_err(TestServerError::system("writing the file of a clock"))
         };
         write(&[state.version + 1], 0)?;
         write(&[state.wall_us, state.monotonic_us, state.rate_ppm], 8)?;

@@ -7,7 +7,7 @@ use leasehold::conformance::{Handshake, ServerInfo, parse};
 use leasehold_protocol::Extend;
 use redis::{Cmd, Value};
 
-use crate::{RigError, Server, TIMEOUT};
+use crate::{Server, TIMEOUT, TestServerError};
 
 /// A blocking connection to a server.
 #[derive(Debug)]
@@ -21,20 +21,23 @@ impl Connection {
     ///
     /// # Errors
     /// If the server is not running.
-    pub fn open(server: &Server) -> Result<Connection, RigError> {
+    pub fn open(server: &Server) -> Result<Connection, TestServerError> {
         let open = || -> io::Result<Connection> {
             let stream = UnixStream::connect(server.socket())?;
             stream.set_read_timeout(Some(TIMEOUT))?;
             Ok(Connection { stream, received: Vec::new() })
         };
-        open().map_err(RigError::system("connecting to a server"))
+        open().map_err(TestServerError::system("connecting to a server"))
     }
 
     /// Connects and performs the library's handshake, which loads the extend script `script`.
     ///
     /// # Errors
     /// If the server is not running, or the library would reject it.
-    pub fn greet(server: &Server, script: Extend) -> Result<(Connection, ServerInfo), RigError> {
+    pub fn greet(
+        server: &Server,
+        script: Extend,
+    ) -> Result<(Connection, ServerInfo), TestServerError> {
         let mut connection = Connection::open(server)?;
         let mut bytes = Vec::new();
         let mut handshake = Handshake::begin(script, &mut bytes);
@@ -42,7 +45,7 @@ impl Connection {
             connection.send(&std::mem::take(&mut bytes))?;
             let reply = connection.reply()?;
             let result = handshake.take(&reply, &mut bytes);
-            let result = result.map_err(|why| RigError::Unexpected(format!("{why:?}")))?;
+            let result = result.map_err(|why| TestServerError::Unexpected(format!("{why:?}")))?;
             if let Some(server_info) = result {
                 return Ok((connection, server_info));
             }
@@ -53,26 +56,28 @@ impl Connection {
     ///
     /// # Errors
     /// If the server has closed the connection.
-    pub fn send(&mut self, bytes: &[u8]) -> Result<(), RigError> {
-        self.stream.write_all(bytes).map_err(RigError::system("sending a command to a server"))
+    pub fn send(&mut self, bytes: &[u8]) -> Result<(), TestServerError> {
+        self.stream
+            .write_all(bytes)
+            .map_err(TestServerError::system("sending a command to a server"))
     }
 
     /// Waits for the next reply.
     ///
     /// # Errors
     /// If there is none within [`TIMEOUT`], or the server has closed the connection.
-    pub fn reply(&mut self) -> Result<Value, RigError> {
-        self.reply_or_end()?.ok_or(RigError::Closed)
+    pub fn reply(&mut self) -> Result<Value, TestServerError> {
+        self.reply_or_end()?.ok_or(TestServerError::Closed)
     }
 
     /// Waits for the next reply. Returns `None` if the server closes the connection.
     ///
     /// # Errors
     /// If neither happens within [`TIMEOUT`].
-    pub fn reply_or_end(&mut self) -> Result<Option<Value>, RigError> {
+    pub fn reply_or_end(&mut self) -> Result<Option<Value>, TestServerError> {
         loop {
             let parsed = parse(&self.received);
-            let parsed = parsed.map_err(|why| RigError::Unexpected(format!("{why:?}")))?;
+            let parsed = parsed.map_err(|why| TestServerError::Unexpected(format!("{why:?}")))?;
             if let Some((reply, length)) = parsed {
                 self.received.drain(..length);
                 return Ok(Some(reply));
@@ -83,7 +88,9 @@ impl Connection {
                 Ok(length) => self.received.extend_from_slice(&chunk[..length]),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::ConnectionReset => return Ok(None),
-                Err(error) => return Err(RigError::system("reading a reply of a server")(error)),
+                Err(error) => {
+                    return Err(TestServerError::system("reading a reply of a server")(error));
+                }
             }
         }
     }
@@ -92,7 +99,7 @@ impl Connection {
     ///
     /// # Errors
     /// If a reply is missing.
-    pub fn ask(&mut self, commands: &[Cmd]) -> Result<Vec<Value>, RigError> {
+    pub fn ask(&mut self, commands: &[Cmd]) -> Result<Vec<Value>, TestServerError> {
         let bytes: Vec<u8> = commands.iter().flat_map(Cmd::get_packed_command).collect();
         self.send(&bytes)?;
         commands.iter().map(|_| self.reply()).collect()

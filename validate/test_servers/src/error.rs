@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::process::ExitStatus;
 
 use leasehold::{AcquireError, ConnectError};
-use leasehold_world::ReplayError;
 
 use crate::TIMEOUT;
 use crate::proxy::RuleError;
@@ -14,7 +13,7 @@ use crate::proxy::RuleError;
 /// An error of a server, a proxy, a replay or a test schedule.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum RigError {
+pub enum TestServerError {
     /// A program is not installed.
     #[error("{program} is missing; install it: {advice}")]
     Missing {
@@ -102,9 +101,9 @@ pub enum RigError {
     /// A fault rule of a proxy is malformed.
     #[error(transparent)]
     Rule(#[from] RuleError),
-    /// A trace cannot be replayed.
+    /// A trace cannot be replayed. This has the model's error, since this crate does not depend on the model.
     #[error(transparent)]
-    Replay(#[from] ReplayError),
+    Replay(Box<dyn std::error::Error + Send + Sync>),
     /// A client could not connect.
     #[error(transparent)]
     Connect(#[from] ConnectError),
@@ -129,9 +128,9 @@ pub enum RigError {
     NoClock,
 }
 
-impl RigError {
+impl TestServerError {
     /// For `map_err`: wraps an I/O error with the operation that failed.
-    pub fn system(what: &'static str) -> impl FnOnce(io::Error) -> RigError {
-        move |error| RigError::System { what, error }
+    pub fn system(what: &'static str) -> impl FnOnce(io::Error) -> TestServerError {
+        move |error| TestServerError::System { what, error }
     }
 }

@@ -20,7 +20,7 @@ mod server;
 
 pub use clock::{Clock, monotonic_us};
 pub use connection::Connection;
-pub use error::RigError;
+pub use error::TestServerError;
 pub use program::{Program, try_to_run};
 pub use proxy::Proxy;
 pub use replica::Replica;
@@ -55,16 +55,18 @@ pub fn now() -> Instant {
 /// Runs `future` to completion on this thread.
 ///
 /// # Errors
-/// The error of `future`, or [`RigError::System`] if no tokio runtime can be created.
-pub fn block_on<T>(future: impl Future<Output = Result<T, RigError>>) -> Result<T, RigError> {
+/// The error of `future`, or [`TestServerError::System`] if no tokio runtime can be created.
+pub fn block_on<T>(
+    future: impl Future<Output = Result<T, TestServerError>>,
+) -> Result<T, TestServerError> {
     runtime()?.block_on(future)
 }
 
 /// A tokio runtime for this thread.
 ///
 /// # Errors
-/// [`RigError::System`] if it cannot be created.
-pub fn runtime() -> Result<Runtime, RigError> {
+/// [`TestServerError::System`] if it cannot be created.
+pub fn runtime() -> Result<Runtime, TestServerError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(RigError::system("creating a tokio runtime"))
+    runtime.map_err(TestServerError::system("creating a tokio runtime"))
 }

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use strum::IntoStaticStr;
 
-use crate::RigError;
+use crate::TestServerError;
 
 /// A server program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
@@ -70,7 +70,7 @@ impl Program {
     ///
     /// # Errors
     /// If its environment variable names something that does not run.
-    pub fn path(self) -> Result<Option<&'static Path>, RigError> {
+    pub fn path(self) -> Result<Option<&'static Path>, TestServerError> {
         static PATHS: [OnceLock<PathBuf>; Program::ALL.len()] =
             [const { OnceLock::new() }; Program::ALL.len()];
         let known = &PATHS[self as usize];
@@ -82,7 +82,7 @@ impl Program {
         Ok(known.get().map(PathBuf::as_path))
     }
 
-    fn configured(self) -> Result<Option<PathBuf>, RigError> {
+    fn configured(self) -> Result<Option<PathBuf>, TestServerError> {
         let variable = match self {
             Program::Redis => "LEASEHOLD_REDIS_SERVER",
             Program::Valkey => "VALKEY_SERVER",
@@ -93,13 +93,20 @@ impl Program {
         let value = std::env::var_os(variable).filter(|value| !value.is_empty());
         let Some(value) = value.map(PathBuf::from) else { return Ok(None) };
         if let Err(why) = try_to_run(&value) {
-            return Err(RigError::Misconfigured { variable, value, why, program: self.name() });
+            return Err(TestServerError::Misconfigured {
+                variable,
+                value,
+                why,
+                program: self.name(),
+            });
         }
         if value.components().count() == 1 {
             return Ok(Some(value));
         }
         // A server runs in a directory of its own.
-        std::path::absolute(value).map(Some).map_err(RigError::system("finding a server program"))
+        std::path::absolute(value)
+            .map(Some)
+            .map_err(TestServerError::system("finding a server program"))
     }
 
     fn installed(self) -> Option<PathBuf> {

@@ -1,6 +1,6 @@
 //! Replicas of a server.
 
-use crate::{Proxy, RigError, Server, eventually};
+use crate::{Proxy, Server, TestServerError, eventually};
 
 /// A replica of a server. Its replication can be interrupted.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ impl Replica {
     ///
     /// # Errors
     /// If the program does not start, or cannot copy the data.
-    pub fn start(primary: &Server) -> Result<Replica, RigError> {
+    pub fn start(primary: &Server) -> Result<Replica, TestServerError> {
         let start =
             if primary.clock().is_some() { Server::start_with_clock } else { Server::start };
         let server = start(primary.program(), &[])?;
@@ -31,7 +31,7 @@ impl Replica {
             info.and_then(|info| info.get("master_link_status")) == Some("up".to_owned())
         };
         let what = "waiting for a replica to copy the data";
-        if eventually(is_up) { Ok(replica) } else { Err(RigError::Timeout { what }) }
+        if eventually(is_up) { Ok(replica) } else { Err(TestServerError::Timeout { what }) }
     }
 
     pub fn server(&self) -> &Server {
@@ -52,7 +52,7 @@ impl Replica {
     ///
     /// # Errors
     /// If it does not answer.
-    pub fn promote(self) -> Result<Server, RigError> {
+    pub fn promote(self) -> Result<Server, TestServerError> {
         self.server.query::<()>(&["REPLICAOF", "NO", "ONE"])?;
         Ok(self.server)
     }

@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::processes::{Process, killed_with_parent, spawn};
-use crate::{Clock, Connection, Program, RigError, TIMEOUT, eventually, now};
+use crate::{Clock, Connection, Program, TIMEOUT, TestServerError, eventually, now};
 
 /// A server on a unix socket in its own directory. Dropping it kills the server and removes the
 /// directory. The server also dies if this process is killed.
@@ -32,7 +32,7 @@ impl Server {
     ///
     /// # Errors
     /// If the program is missing or does not start.
-    pub fn start(program: Program, settings: &[&str]) -> Result<Server, RigError> {
+    pub fn start(program: Program, settings: &[&str]) -> Result<Server, TestServerError> {
         Server::launch(program, installed(program)?, settings, |_| Ok(None))
     }
 
@@ -40,7 +40,10 @@ impl Server {
     ///
     /// # Errors
     /// If it does not start.
-    pub fn start_executable(executable: &Path, settings: &[&str]) -> Result<Server, RigError> {
+    pub fn start_executable(
+        executable: &Path,
+        settings: &[&str],
+    ) -> Result<Server, TestServerError> {
         Server::launch(Program::Redis, executable, settings, |_| Ok(None))
     }
 
@@ -48,7 +51,10 @@ impl Server {
     ///
     /// # Errors
     /// If the program is missing or does not start, or on a platform without controlled clocks.
-    pub fn start_with_clock(program: Program, settings: &[&str]) -> Result<Server, RigError> {
+    pub fn start_with_clock(
+        program: Program,
+        settings: &[&str],
+    ) -> Result<Server, TestServerError> {
         let clock = |directory: &Path| Clock::create(directory).map(Some);
         Server::launch(program, installed(program)?, settings, clock)
     }
@@ -57,10 +63,13 @@ impl Server {
     ///
     /// # Errors
     /// If the program is missing or does not start.
-    pub fn start_on_free_port(option: &str, settings: &[&str]) -> Result<(Server, u16), RigError> {
+    pub fn start_on_free_port(
+        option: &str,
+        settings: &[&str],
+    ) -> Result<(Server, u16), TestServerError> {
         let start = || {
             let address = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
-            let port = address.map_err(RigError::system("finding a free port"))?.port();
+            let port = address.map_err(TestServerError::system("finding a free port"))?.port();
             let number = port.to_string();
             Ok((Server::start(Program::Redis, &[&[option, &number], settings].concat())?, port))
         };
@@ -72,10 +81,11 @@ impl Server {
         program: Program,
         executable: &Path,
         settings: &[&str],
-        clock: impl FnOnce(&Path) -> Result<Option<Clock>, RigError>,
-    ) -> Result<Server, RigError> {
+        clock: impl FnOnce(&Path) -> Result<Option<Clock>, TestServerError>,
+    ) -> Result<Server, TestServerError> {
         let directory = tempfile::Builder::new().prefix("leasehold-server-").tempdir();
-        let directory = directory.map_err(RigError::system("creating a directory for a server"))?;
+        let directory =
+            directory.map_err(TestServerError::system("creating a directory for a server"))?;
         let clock = clock(directory.path())?;
         let arguments: Vec<String> = settings.iter().copied().map(String::from).collect();
         let process = start_process(executable, directory.path(), &arguments, clock.as_ref())?;
@@ -113,43 +123,43 @@ impl Server {
         self.process.id()
     }
 
-    fn wait_until_ready(&mut self) -> Result<(), RigError> {
+    fn wait_until_ready(&mut self) -> Result<(), TestServerError> {
         let started = now();
         while started.elapsed() < TIMEOUT {
             let status = self
                 .process
                 .status()
-                .map_err(RigError::system("reading the exit status of a server"))?;
+                .map_err(TestServerError::system("reading the exit status of a server"))?;
             if let Some(status) = status {
                 let log = fs::read_to_string(self.directory().join("log")).unwrap_or_default();
-                return Err(RigError::Ended { program: self.program.name(), status, log });
+                return Err(TestServerError::Ended { program: self.program.name(), status, log });
             }
             if self.query::<String>(&["PING"]).is_ok() {
                 return Ok(());
             }
             thread::sleep(Duration::from_micros(500));
         }
-        Err(RigError::Timeout { what: "waiting for the first reply of a server" })
+        Err(TestServerError::Timeout { what: "waiting for the first reply of a server" })
     }
 
     /// Runs one command on a new connection.
     ///
     /// # Errors
     /// If the server replies with an error or not at all.
-    pub fn query<T: redis::FromRedisValue>(&self, command: &[&str]) -> Result<T, RigError> {
+    pub fn query<T: redis::FromRedisValue>(&self, command: &[&str]) -> Result<T, TestServerError> {
         // A connection of the redis crate fails if a signal, such as SIGCHLD, interrupts a read.
         let mut connection = Connection::open(self)?;
         connection.send(&redis::Cmd::new().arg(command).get_packed_command())?;
         let reply = connection.reply()?.extract_error();
         let result = reply.and_then(|reply| Ok(redis::from_redis_value(reply)?));
-        result.map_err(|error| RigError::Query { command: command.join(" "), error })
+        result.map_err(|error| TestServerError::Query { command: command.join(" "), error })
     }
 
     /// One section of the server's `INFO`.
     ///
     /// # Errors
     /// If the server does not answer.
-    pub fn info(&self, section: &str) -> Result<InfoDict, RigError> {
+    pub fn info(&self, section: &str) -> Result<InfoDict, TestServerError> {
         self.query(&["INFO", section])
     }
 
@@ -157,9 +167,9 @@ impl Server {
     ///
     /// # Errors
     /// If the server does not answer.
-    pub fn version(&self) -> Result<String, RigError> {
+    pub fn version(&self) -> Result<String, TestServerError> {
         version(&self.info("server")?)
-            .ok_or_else(|| RigError::Unexpected("INFO without a version".to_owned()))
+            .ok_or_else(|| TestServerError::Unexpected("INFO without a version".to_owned()))
     }
 
     /// Stops the server with SIGSTOP. The kernel still accepts connections and data for it, but
@@ -167,10 +177,10 @@ impl Server {
     ///
     /// # Errors
     /// If the server is not running.
-    pub fn pause(&self) -> Result<(), RigError> {
+    pub fn pause(&self) -> Result<(), TestServerError> {
         self.signal(Signal::STOP)?;
         if Path::new("/proc/self").exists() && !eventually(|| self.process.is_stopped()) {
-            return Err(RigError::Timeout { what: "waiting for a server to stop" });
+            return Err(TestServerError::Timeout { what: "waiting for a server to stop" });
         }
         Ok(())
     }
@@ -179,12 +189,12 @@ impl Server {
     ///
     /// # Errors
     /// If the server is not running.
-    pub fn resume(&self) -> Result<(), RigError> {
+    pub fn resume(&self) -> Result<(), TestServerError> {
         self.signal(Signal::CONT)
     }
 
-    fn signal(&self, signal: Signal) -> Result<(), RigError> {
-        self.process.signal(signal).map_err(RigError::system("sending a signal to a server"))
+    fn signal(&self, signal: Signal) -> Result<(), TestServerError> {
+        self.process.signal(signal).map_err(TestServerError::system("sending a signal to a server"))
     }
 
     /// Kills the server with SIGKILL. Its keys are lost.
@@ -197,7 +207,7 @@ impl Server {
     ///
     /// # Errors
     /// If the new server does not start.
-    pub fn restart(&mut self) -> Result<(), RigError> {
+    pub fn restart(&mut self) -> Result<(), TestServerError> {
         self.kill();
         let Server { executable, directory, arguments, clock, .. } = self;
         self.process = start_process(executable, directory.path(), arguments, clock.as_ref())?;
@@ -214,8 +224,10 @@ pub fn version(info: &InfoDict) -> Option<String> {
     })
 }
 
-fn installed(program: Program) -> Result<&'static Path, RigError> {
-    program.path()?.ok_or(RigError::Missing { program: program.name(), advice: program.advice() })
+fn installed(program: Program) -> Result<&'static Path, TestServerError> {
+    program
+        .path()?
+        .ok_or(TestServerError::Missing { program: program.name(), advice: program.advice() })
 }
 
 fn start_process(
@@ -223,12 +235,12 @@ fn start_process(
     directory: &Path,
     arguments: &[String],
     clock: Option<&Clock>,
-) -> Result<Process, RigError> {
+) -> Result<Process, TestServerError> {
     let mut command = killed_with_parent(&[executable]);
     if arguments.iter().any(|argument| argument == "--sentinel") {
         // A Sentinel stores its state in its configuration file.
         fs::write(directory.join("conf"), "")
-            .map_err(RigError::system("configuring a Sentinel"))?;
+            .map_err(TestServerError::system("configuring a Sentinel"))?;
         command.arg("conf");
     }
     command.args(["--port", "0", "--unixsocket", "s", "--save", "", "--appendonly", "no"]);
@@ -238,7 +250,7 @@ fn start_process(
     if let Some(clock) = clock {
         clock.preload(&mut command);
     }
-    spawn(command).map_err(RigError::system("starting a server"))
+    spawn(command).map_err(TestServerError::system("starting a server"))
 }
 
 #[cfg(test)]
@@ -293,6 +305,9 @@ mod tests {
     #[test]
     fn an_invalid_setting_is_an_error() {
         let failed = Server::start(Program::Redis, &["--maxmemory", "a lot"]).unwrap_err();
-        assert!(matches!(failed, RigError::Ended { program: "redis-server", .. }), "{failed}");
+        assert!(
+            matches!(failed, TestServerError::Ended { program: "redis-server", .. }),
+            "{failed}"
+        );
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use leasehold_processes::job::signals::Signals;
-use leasehold_test_servers::RigError;
+use leasehold_test_servers::TestServerError;
 use leasehold_test_servers::proxy::{FaultCount, Rule};
 use leasehold_world::counted;
 use serde::Serialize;
@@ -51,7 +51,7 @@ pub(super) async fn run(
     cases: &mut Vec<TestCase>,
 ) -> Result<ExitStatus, Failure> {
     let mut signals =
-        Signals::listen().map_err(|error| RigError::System { what: "signals", error })?;
+        Signals::listen().map_err(|error| TestServerError::System { what: "signals", error })?;
     let first = args.seeds.as_ref().map_or(args.seed, |seeds| seeds.0.start);
     let template = "{bar:10} {pos}/{len} seeds  {time}{msg}";
     let progress = bar(args.runs(), template, args.quiet || args.runs() == 1);

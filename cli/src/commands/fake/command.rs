@@ -8,7 +8,7 @@ use std::time::Duration;
 use leasehold_processes::command;
 use leasehold_processes::job::Job;
 use leasehold_processes::job::signals::Signals;
-use leasehold_test_servers::RigError;
+use leasehold_test_servers::TestServerError;
 use leasehold_test_servers::proxy::Rule;
 use serde::Serialize;
 use tokio::io::AsyncReadExt;
@@ -59,7 +59,8 @@ pub(super) async fn run(
     seed: u64,
     signals: &mut Signals,
 ) -> Result<Run, Failure> {
-    let system = |error| RigError::System { what: "a pipe for the output of the command", error };
+    let system =
+        |error| TestServerError::System { what: "a pipe for the output of the command", error };
     let nodes = Nodes::start(args, rules, seed).await?;
     let (writer, reader) = pipe::pipe().map_err(system)?;
     let output = tokio::spawn(last_lines(reader));

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use clap::builder::ArgPredicate::IsPresent;
 use leasehold_history::Cause;
-use leasehold_test_servers::RigError;
+use leasehold_test_servers::TestServerError;
 use leasehold_test_servers::proxy::Rule;
 
 use crate::ci::{TestCase, publishing};
@@ -103,7 +103,8 @@ pub(crate) fn run(args: &FakeArgs) -> Result<ExitStatus, Failure> {
             log_faults();
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| RigError::System { what: "signals", error })?;
+        let runtime =
+            runtime.map_err(|error| TestServerError::System { what: "signals", error })?;
         if args.command.is_empty() {
             runtime.block_on(serve(args, &rules, cases))
         } else {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use leasehold_fake::{LockReport, Servers, StartError};
 use leasehold_test_servers::proxy::{FaultCount, Rule, Upstream};
-use leasehold_test_servers::{Proxy, RigError};
+use leasehold_test_servers::{Proxy, TestServerError};
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
@@ -55,7 +55,7 @@ impl Nodes {
             let upstream = Upstream::Tcp(server.ip().to_string(), server.port());
             let proxy = Proxy::listen(*address, upstream, rules.to_vec(), seed.wrapping_add(node));
             proxies.push(proxy.map_err(|error| {
-                if let RigError::Listen { address, error } = error {
+                if let TestServerError::Listen { address, error } = error {
                     return Failure::from(StartError::Listen { address, error });
                 }
                 error.into()

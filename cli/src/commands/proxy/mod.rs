@@ -11,7 +11,7 @@ use std::time::Duration;
 use leasehold::Endpoint;
 use leasehold_history::MAX_NODES;
 use leasehold_test_servers::proxy::{Counts, FaultCount, Route, Upstream};
-use leasehold_test_servers::{Proxy, RigError};
+use leasehold_test_servers::{Proxy, TestServerError};
 use leasehold_world::counted;
 use redis::ConnectionAddr;
 use serde::Serialize;
@@ -94,7 +94,7 @@ pub(crate) fn run(args: &ProxyArgs) -> Result<ExitStatus, Failure> {
     if !args.quiet {
         log_faults();
     }
-    let failed = |error| Failure::from(RigError::System { what: "signals", error });
+    let failed = |error| Failure::from(TestServerError::System { what: "signals", error });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(failed)?;
     // Signals are handled before the address is printed, so that a program that reads the address

@@ -12,7 +12,7 @@ use leasehold_processes::origins::Answer;
 use leasehold_processes::other_servers::Watch;
 use leasehold_processes::worker::{Message, Worker};
 use leasehold_program_tester::{End, KeptRun, Log, Order, Player, Progress, RequestId, Servers};
-use leasehold_test_servers::RigError;
+use leasehold_test_servers::TestServerError;
 
 use super::logs::Keeper;
 use super::other_servers::{Consent, OtherServers, has_used_redis};
@@ -258,6 +258,6 @@ fn broken_command(text: &str) -> Failure {
     Failure::Command(lines.join("\n"))
 }
 
-fn system(what: &'static str) -> impl Fn(io::Error) -> RigError + Copy {
-    move |error| RigError::System { what, error }
+fn system(what: &'static str) -> impl Fn(io::Error) -> TestServerError + Copy {
+    move |error| TestServerError::System { what, error }
 }

@@ -141,7 +141,8 @@ fn list_sources() -> Vec<PathBuf> {
             .is_some_and(|it| ["java", "kt", "scala", "groovy"].iter().any(|known| it == *known))
     };
     let is_generated = |entry: &DirEntry| {
-        entry.is_hidden() || ["build", "target", "node_modules"].iter().any(|it| entry.file_name() == *it)
+        entry.is_hidden()
+            || ["build", "target", "node_modules"].iter().any(|it| entry.file_name() == *it)
     };
     let Ok(root) = std::env::current_dir() else { return Vec::new() };
     let walk = WalkDir::new(root).into_iter();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold_test_servers::RigError;
+use leasehold_test_servers::TestServerError;
 
 use super::{Runtime, wall_clock};
 use crate::log::{MS, Micros, SECOND};
@@ -17,7 +17,7 @@ impl Runtime {
     ///
     /// # Errors
     /// If a server has ended.
-    pub async fn error_of_clocks(&self) -> Result<Option<Micros>, RigError> {
+    pub async fn error_of_clocks(&self) -> Result<Option<Micros>, TestServerError> {
         if !leasehold_virtual_time::is_on() {
             return Ok(None);
         }

@@ -27,7 +27,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
-use leasehold_test_servers::{RigError, Server};
+use leasehold_test_servers::{Server, TestServerError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::{JoinHandle, spawn_local};
@@ -75,8 +75,8 @@ pub struct Runtime {
     ticker: Option<JoinHandle<()>>,
 }
 
-fn system(error: io::Error) -> RigError {
-    RigError::System { what: "connecting to a server", error }
+fn system(error: io::Error) -> TestServerError {
+    TestServerError::System { what: "connecting to a server", error }
 }
 
 impl Runtime {
@@ -84,7 +84,7 @@ impl Runtime {
     ///
     /// # Errors
     /// If one does not start, or a port is in use.
-    pub async fn start(servers: &Servers, order: &Order) -> Result<Runtime, RigError> {
+    pub async fn start(servers: &Servers, order: &Order) -> Result<Runtime, TestServerError> {
         let mut nodes = Vec::new();
         let idles = cron::may_idle(order);
         for _ in 0..servers.count {
@@ -147,7 +147,7 @@ impl Runtime {
     }
 
     /// Sends a command to all servers.
-    async fn ask_all(&self, words: &[&[u8]]) -> Result<Vec<redis::Value>, RigError> {
+    async fn ask_all(&self, words: &[&[u8]]) -> Result<Vec<redis::Value>, TestServerError> {
         let mut replies = Vec::new();
         for node in self.driver.nodes.iter() {
             replies.push(node.admin.lock().await.ask(words).await.map_err(system)?);
@@ -159,7 +159,7 @@ impl Runtime {
     ///
     /// # Errors
     /// If one has ended.
-    pub async fn flush(&self) -> Result<(), RigError> {
+    pub async fn flush(&self) -> Result<(), TestServerError> {
         self.ask_all(&[b"FLUSHALL"]).await?;
         self.ask_all(&[b"CONFIG", b"RESETSTAT"]).await.map(drop)
     }
@@ -168,7 +168,7 @@ impl Runtime {
     ///
     /// # Errors
     /// If a server has ended.
-    pub async fn begin(&mut self, order: &Order) -> Result<Vec<CopyHandle>, RigError> {
+    pub async fn begin(&mut self, order: &Order) -> Result<Vec<CopyHandle>, TestServerError> {
         let profile = order.play.as_ref().map(|play| &play.profile);
         let scripts: Vec<_> = profile.iter().flat_map(|profile| &profile.scripts).collect();
         for text in &scripts {

@@ -7,7 +7,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::{Rc, Weak};
 
-use leasehold_test_servers::RigError;
+use leasehold_test_servers::TestServerError;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::task::spawn_local;
@@ -157,7 +157,7 @@ pub(super) async fn listen(
     proxy: &Rc<Proxy>,
     first_port: u16,
     order: &Order,
-) -> Result<Vec<SocketAddr>, RigError> {
+) -> Result<Vec<SocketAddr>, TestServerError> {
     let mut addresses = Vec::new();
     for (node, server) in proxy.nodes.iter().map(|node| &node.server).enumerate() {
         let port = if first_port == 0 { 0 } else { first_port + node as u16 };
@@ -183,9 +183,9 @@ pub(super) async fn listen(
     Ok(addresses)
 }
 
-async fn bind(port: u16) -> Result<TcpListener, RigError> {
+async fn bind(port: u16) -> Result<TcpListener, TestServerError> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let failed = |error| RigError::Listen { address, error };
+    let failed = |error| TestServerError::Listen { address, error };
     // macOS would bind beside a server that listens on all addresses, and take its clients.
     if port != 0 && !cfg!(target_os = "linux") {
         let sockets = [

@@ -40,7 +40,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::{RigError, Server};
+use crate::{Server, TestServerError};
 use network::Network;
 use queue::Queue;
 
@@ -75,7 +75,7 @@ impl Proxy {
     ///
     /// # Errors
     /// If no port is free or no thread can be started.
-    pub fn start(to: impl Into<Upstream>, rules: Vec<Rule>) -> Result<Proxy, RigError> {
+    pub fn start(to: impl Into<Upstream>, rules: Vec<Rule>) -> Result<Proxy, TestServerError> {
         Proxy::listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), to, rules, 0)
     }
 
@@ -89,7 +89,7 @@ impl Proxy {
         to: impl Into<Upstream>,
         rules: Vec<Rule>,
         seed: u64,
-    ) -> Result<Proxy, RigError> {
+    ) -> Result<Proxy, TestServerError> {
         Proxy::listen_with_route(address, Route::new(to), rules, seed)
     }
 
@@ -102,8 +102,8 @@ impl Proxy {
         route: Route,
         rules: Vec<Rule>,
         seed: u64,
-    ) -> Result<Proxy, RigError> {
-        let refused = |error| RigError::Listen { address, error };
+    ) -> Result<Proxy, TestServerError> {
+        let refused = |error| TestServerError::Listen { address, error };
         let listener = TcpListener::bind(address).map_err(refused)?;
         listener.set_nonblocking(true).map_err(refused)?;
         let address = listener.local_addr().map_err(refused)?;
@@ -120,7 +120,7 @@ impl Proxy {
             });
         };
         let thread = thread::Builder::new().name("proxy".to_owned()).spawn(run);
-        let thread = thread.map_err(RigError::system("starting the thread of a proxy"))?;
+        let thread = thread.map_err(TestServerError::system("starting the thread of a proxy"))?;
         Ok(Proxy { address, network, stop: Some(stop), thread: Some(thread) })
     }
 
@@ -232,10 +232,10 @@ impl Upstream {
     ///
     /// # Errors
     /// If `url` has another form.
-    pub fn parse(url: &str) -> Result<Upstream, RigError> {
+    pub fn parse(url: &str) -> Result<Upstream, TestServerError> {
         let why = "write redis://host:port or unix:///path";
         // The URL as given may contain a password.
-        let refused = |url: &str| RigError::Upstream { url: url.to_owned(), why };
+        let refused = |url: &str| TestServerError::Upstream { url: url.to_owned(), why };
         let endpoint = Endpoint::parse(url).map_err(|bad| refused(&bad.url))?;
         // TLS needs a configuration: see `Route::over_tls`.
         if let ConnectionAddr::Tcp(host, port) = endpoint.connection_info().addr() {
@@ -269,11 +269,16 @@ impl Route {
     ///
     /// # Errors
     /// If no certificate can be valid for `host`.
-    pub fn over_tls(host: &str, port: u16, config: Arc<ClientConfig>) -> Result<Route, RigError> {
-        let name = ServerName::try_from(host.to_owned()).map_err(|_| RigError::Upstream {
-            url: host.to_owned(),
-            why: "TLS needs a DNS name or an IP address",
-        })?;
+    pub fn over_tls(
+        host: &str,
+        port: u16,
+        config: Arc<ClientConfig>,
+    ) -> Result<Route, TestServerError> {
+        let name =
+            ServerName::try_from(host.to_owned()).map_err(|_| TestServerError::Upstream {
+                url: host.to_owned(),
+                why: "TLS needs a DNS name or an IP address",
+            })?;
         Ok(Route { tls: Some((config, name)), ..Route::new(Upstream::Tcp(host.to_owned(), port)) })
     }
 

@@ -10,7 +10,7 @@ use leasehold_history::{Recorder, Request};
 use rustix::time::{ClockId, clock_gettime};
 
 use super::queue::{Entry, Exchange, Queue};
-use crate::{RigError, now};
+use crate::{TestServerError, now};
 
 /// Taking batches spares the proxy from waking the thread for each command.
 const INTERVAL: Duration = Duration::from_millis(20);
@@ -58,7 +58,7 @@ impl Recording {
         recorder: Recorder,
         file: impl Write + Send + 'static,
         report: impl Fn(Trouble<'_>) + Send + 'static,
-    ) -> Result<Recording, RigError> {
+    ) -> Result<Recording, TestServerError> {
         let (queue, entries) = Queue::new();
         let queue = Arc::new(queue);
         let (stop, stopped) = mpsc::channel();
@@ -71,7 +71,7 @@ impl Recording {
             let _ = result.send(written.inspect_err(|error| report(Trouble::Failed(error))));
         };
         let thread = thread::Builder::new().name("recording".to_owned()).spawn(run);
-        thread.map_err(RigError::system("starting the thread of a recording"))?;
+        thread.map_err(TestServerError::system("starting the thread of a recording"))?;
         Ok(Recording { queue, stop, written })
     }
 

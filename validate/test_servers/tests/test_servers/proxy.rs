@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use leasehold_test_servers::proxy::{Proxy, Rule, Upstream};
-use leasehold_test_servers::{Program, RigError, Server, TIMEOUT, eventually, now};
+use leasehold_test_servers::{Program, Server, TIMEOUT, TestServerError, eventually, now};
 
 /// How long to wait before concluding that no reply comes.
 const SILENCE: Duration = Duration::from_millis(100);
@@ -390,7 +390,7 @@ fn dropping_the_proxy_closes_its_connections_and_frees_its_address() {
     assert_eq!(client.query("PING"), bytes("+PONG\r\n"));
     let at = proxy.address();
     let taken = Proxy::listen(at, &server, Vec::new(), 0).unwrap_err();
-    assert!(matches!(taken, RigError::Listen { .. }));
+    assert!(matches!(taken, TestServerError::Listen { .. }));
     assert!(taken.to_string().contains("choose another address"), "{taken}");
     drop(proxy);
     assert!(matches!(client.receive(), Received::End | Received::Reset));
