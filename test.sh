@@ -111,6 +111,7 @@ if [ "$mode" = quick ]; then
     cargo_test --tests --no-run
     LEASEHOLD_QUICK_TESTS=1 run_side_by_side
 else
+    if [ "$mode" != named ]; then mkdir -p target && cp .ci/slow-tests.toml target; fi
     # Without a target, Cargo also builds the examples, which some tests start.
     cargo_test --no-run
     targets=(--tests)
