@@ -170,7 +170,8 @@ mod tests {
     fn the_help_names_every_profile() {
         let mut command = <SeedOptions as clap::Args>::augment_args(clap::Command::new("sim"));
         let help = command.render_help().to_string();
-        let words: Vec<&str> = help.split(|letter: char| !letter.is_alphabetic() && letter != '_').collect();
+        let words: Vec<&str> =
+            help.split(|letter: char| !letter.is_alphabetic() && letter != '_').collect();
         let missing = Profile::all().find(|profile| !words.contains(&profile.name()));
         assert_eq!(missing, None, "{help}");
     }

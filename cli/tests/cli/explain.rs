@@ -536,9 +536,6 @@ leasehold explain renewal_after_own_release
 `replay` and `shrink` show the failures that `check` and `sim` have found. Where a command gives a failure a fixed severity, it stands
 beside the command. In a [description](description.md), that depends on the library, and on `allow` and `deny`.
 
-Some failures have other names in JSON, in the names of some saved files, and in the output of older versions. `explain` accepts all of them,
-and files and options that took them still do.
-
 The failures are grouped by their fix. A, B and C are clients that want the same lock. Code is pseudo-code unless its language is named.
 ";
 

@@ -52,7 +52,7 @@ fn options_without_an_effect_get_a_warning() {
     // Some of the values are the defaults.
     let for_seeds = "--profile=swarm --lifecycle=joined --extend=touch --transport=pooled \
         --nodes=3 --clients=1 --mutant=no-drift";
-    let for_traces = "--svg=a.svg --property=residue";
+    let for_traces = "--svg=a.svg --property=no_ttl";
     for command in ["replay", "shrink --attempts=1"] {
         for (source, options) in [
             ("ticks.trace", for_seeds),

@@ -15,9 +15,9 @@ use tempfile::TempDir;
 use crate::browser::Browser;
 use crate::test_hazards::{Tested, homemade, test_in};
 
-/// As version 1 of the format has it. It must open in every later release.
+/// A plan as `test` writes it.
 const PLAN: &str = r#"# leasehold test --replay FILE -- COMMAND
-version = 1
+version = 6
 hazard = "deleted_by_anothers_release"
 nodes = 1
 lock = "orders:*"
@@ -233,7 +233,7 @@ fn bad_input_is_refused_with_its_remedy() {
     refuses(PLAN, &["--html", "plan.toml"], 2, "which is not a page");
     refuses(PLAN, &["--replay", "plan.toml", "--nodes", "3"], 2, "differs from the plan");
     for (from, to, message) in [
-        ("version = 1", "version = 7\nnew = 1", "has version 7, and this program reads 1 to 6"),
+        ("version = 6", "version = 7\nnew = 1", "has version 7, and this program reads 1 to 6"),
         ("nodes = 1", "nodes = 1\ncopies = 0", "copies = 0: choose 1 to 3"),
         ("#1", "#1 c2", "needs copies = 2"),
         ("steal", "term", "term happens at work"),

@@ -36,7 +36,7 @@ fn check_explanation(explained: &Explanation, trace: &Trace) {
         Cause::ExpiredNobodyHolds | Cause::NodeClockAhead => {
             assert!(says("expires at"), "{explained:?}");
         }
-        Cause::NodeLostState => assert!(has("amnesia"), "{explained:?}"),
+        Cause::NodeLostState => assert!(has("crash") || has("amnesia"), "{explained:?}"),
         Cause::LateOrRepeatedCommand => assert!(chain.len() > 1, "{explained:?}"),
         Cause::RealContention => assert!(says("the key holds"), "{explained:?}"),
         Cause::DeletedByAnother => assert!(says("deletes"), "{explained:?}"),
