@@ -34,7 +34,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 // Cargo.toml names these only for their features.
-use {parking_lot as _, serde_core as _, smallvec as _};
+use {getrandom as _, parking_lot as _, serde_core as _, smallvec as _};
 
 pub use commands::check::{
     Checked, Results as ScopeResults, Verdict, check_built_in, save_counterexamples, search_scope,
