@@ -1,6 +1,7 @@
 //! Every file that a release has stored still opens, and nothing in it is lost.
 //!
 //! [`TABLE`] says how each file in `tests/released` is checked. The README there says where they come from.
+#![allow(clippy::print_stderr, reason = "the output of a failed test names the file")]
 
 use std::fs;
 use std::path::Path;
