@@ -218,7 +218,7 @@ fn missing_and_wrong_headers_are_reported() {
     assert!(with("\"ttl\"", "\"tll\"").contains("tll"));
     assert!(with("\"touch\"", "\"poke\"").starts_with("line 3: "));
     assert!(with("\"ttl\":6", "\"ttl\":0").starts_with("line 3: TTL 0: it must"));
-    assert!(with("breaks no", "breaks some").starts_with("line 4: "));
+    assert!(with("breaks renewal", "breaks some").starts_with("line 4: "));
     assert!(with("\nend ", "\nend 1").contains("some are missing or added"));
     let error = with("unit ticks", "unit moons");
     assert!(error.starts_with("line 2: ") && error.contains("\"moons\""), "{error}");
