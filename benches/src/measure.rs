@@ -104,12 +104,12 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// That of this process.
+    /// The memory of this process.
     pub fn own() -> Memory {
         Memory::of(std::process::id())
     }
 
-    /// That of any process.
+    /// The memory of the process with this ID.
     pub fn of(process: u32) -> Memory {
         let status = proc_files::status(&process).expect("a process");
         let bytes = |kib: Option<u64>| kib.expect("a size in KiB") as usize * 1024;

@@ -50,7 +50,7 @@ impl TryFrom<String> for Cause {
 }
 
 impl Cause {
-    /// Its entry in the catalogue of all commands. [`Explanation`](crate::Explanation) can be more precise.
+    /// The failure under which all commands report this variant. [`Explanation`](crate::Explanation) can be more precise.
     pub fn failure(self) -> LockFailure {
         match self {
             Cause::StrayRenewalAfterRelease => LockFailure::RenewalAfterOwnRelease,

@@ -4,7 +4,7 @@ use leasehold_tests::command::Ended;
 
 use crate::files::Files;
 
-/// It has every kind of event.
+/// A recording of version 1 that has every kind of event.
 const RECORDING: &str = include_str!("../released/4f57b8e/recording.jsonl");
 
 fn files() -> Files {

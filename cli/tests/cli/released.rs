@@ -23,7 +23,7 @@ mod formats;
 enum Check {
     Quick(fn(&Stored<'_>)),
     Slow(fn(&Stored<'_>)),
-    /// Its reader is not within reach of this test. The test in this file of the repository has it.
+    /// This test cannot call the reader of the file. The test in the named source file reads it.
     Elsewhere(&'static str),
     /// The program never reads such a file.
     Unread,
@@ -82,7 +82,7 @@ const TABLE: &[(&str, Check)] = &[
 /// One file in a copy of `tests/released`.
 struct Stored<'a> {
     root: &'a Path,
-    /// Its path from the root.
+    /// The path of the file, relative to `root`.
     path: &'a str,
 }
 

@@ -45,7 +45,7 @@ impl Project {
         project
     }
 
-    /// Its tests run [without waits](without_waits).
+    /// A project whose tests run [without waits](without_waits).
     fn without_waits() -> Project {
         Project { skips_waits: true, ..Project::new() }
     }

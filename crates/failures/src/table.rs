@@ -6,7 +6,7 @@ pub(crate) const REPORT_IT: &str =
     "Unless your settings plant this defect, report it to Leasehold with the trace or the seed.";
 
 impl LockFailure {
-    /// Its name in all output, files and options.
+    /// The name of the failure in all output, files and options.
     pub fn id(self) -> &'static str {
         self.into()
     }

@@ -59,7 +59,7 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// Its entry in the catalogue of all commands.
+    /// The failure under which all commands report this variant.
     pub fn failure(self) -> LockFailure {
         self.row().0
     }

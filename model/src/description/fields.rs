@@ -143,12 +143,12 @@ impl<'a> Field<'a> {
         Some(keys.iter().map(|key| self.get(key.get_ref())).collect())
     }
 
-    /// Its key, without those of its tables.
+    /// The key of the field, without those of its tables.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Its key with those of its tables, as in `lifecycle.stop`.
+    /// The key of the field with those of its tables, as in `lifecycle.stop`.
     pub fn path(&self) -> &str {
         &self.path
     }
@@ -164,17 +164,17 @@ impl<'a> Field<'a> {
         table.is_some_and(|table| table.len() == 1) && self.get(name).is_set()
     }
 
-    /// Its value, if that is a string.
+    /// The value of the field, if it is a string.
     pub fn as_str(&self) -> Option<&'a str> {
         self.value?.get_ref().as_str()
     }
 
-    /// Its value, if that is `true` or `false`.
+    /// The value of the field, if it is `true` or `false`.
     pub fn as_bool(&self) -> Option<bool> {
         self.value?.get_ref().as_bool()
     }
 
-    /// Its value as text, if that is a string, a number or a truth value.
+    /// The value of the field as text, if it is a string, a number or a boolean.
     pub fn scalar(&self) -> Option<String> {
         match self.value?.get_ref() {
             DeValue::String(text) => Some(text.to_string()),
@@ -185,7 +185,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// Its value as the file spells it.
+    /// The value of the field as the file spells it.
     pub fn source(&self) -> Option<&'a str> {
         self.text.get(self.value?.span())
     }

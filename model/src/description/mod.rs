@@ -67,7 +67,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Its name in descriptions.
+    /// The name of this variant in descriptions.
     pub fn name(self) -> &'static str {
         self.into()
     }

@@ -35,7 +35,7 @@ pub enum Library {
 }
 
 impl Library {
-    /// Its name in descriptions and options.
+    /// The name of this variant in descriptions and options.
     pub fn name(self) -> &'static str {
         self.into()
     }

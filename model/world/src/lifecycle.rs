@@ -91,7 +91,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// Its name in descriptions.
+    /// The name of this variant in descriptions.
     pub fn name(self) -> &'static str {
         self.into()
     }
@@ -131,7 +131,7 @@ pub enum OnFailure {
 }
 
 impl OnFailure {
-    /// Its name in descriptions.
+    /// The name of this variant in descriptions.
     pub fn name(self) -> &'static str {
         self.into()
     }
@@ -152,7 +152,7 @@ pub enum WorkEnds {
 }
 
 impl WorkEnds {
-    /// Its name in descriptions.
+    /// The name of this variant in descriptions.
     pub fn name(self) -> &'static str {
         self.into()
     }
@@ -173,7 +173,7 @@ pub enum OnCancel {
 }
 
 impl OnCancel {
-    /// Its name in descriptions.
+    /// The name of this variant in descriptions.
     pub fn name(self) -> &'static str {
         self.into()
     }

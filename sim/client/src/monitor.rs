@@ -108,7 +108,7 @@ impl ViolationKind {
         (self == ViolationKind::Model, self)
     }
 
-    /// Its entry in the catalogue of all commands.
+    /// The failure under which all commands report this variant.
     pub fn failure(self) -> LockFailure {
         match self {
             ViolationKind::Overlap => LockFailure::TwoHolders,

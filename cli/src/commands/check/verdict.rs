@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// What verdicts call the property that has this name in a stored file.
 pub(super) fn present_name(stored: &str) -> String {
-    // That of fencing tokens has a search of its own, and is no `Property`.
+    // The failure of fencing tokens has a search of its own, so it is no `Property`.
     let failure = former::FAILURES.find(stored, LockFailure::named).map(LockFailure::id);
     Property::stored_as(stored).map(Property::name).or(failure).unwrap_or(stored).to_owned()
 }

@@ -49,7 +49,7 @@ impl TryFrom<String> for Cause {
 }
 
 impl Cause {
-    /// Its entry in the catalogue of all commands.
+    /// The failure under which all commands report this variant.
     pub fn failure(self) -> LockFailure {
         match self {
             Cause::NotReplicated => LockFailure::WriteNotReplicated,
