@@ -28,9 +28,9 @@ pub(crate) enum Command {
     /// Run a worker process of another command
     #[command(hide = true)]
     Worker(worker::WorkerArgs),
-    /// Execute the command of `run` in this process
+    /// Start the command of `run`, and kill its job if `run` dies or is paused
     #[command(hide = true)]
-    RunChild(run::ChildArgs),
+    RunGuardian(run::GuardianArgs),
     /// Continue a suspended `run` before its lease ends
     #[command(hide = true)]
     RunWaker(run::WakerArgs),
@@ -51,7 +51,7 @@ pub(crate) fn run(command: Command) -> ExitCode {
         Command::Status(args) => status::run(&args),
         Command::Soak(args) => exit::code(soak::run(&args)),
         Command::Worker(args) => exit::code(worker::run(&args)),
-        Command::RunChild(args) => run::become_command(&args),
+        Command::RunGuardian(args) => run::guard(&args),
         Command::RunWaker(args) => run::wake_parent(&args),
     }
 }

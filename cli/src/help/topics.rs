@@ -289,6 +289,7 @@ pub(super) const TOPICS: &[Topic] = &[
             ("0", "a setting is recommended"),
             ("1", "every setting tried loses more locks than --target-loss-per-day"),
             INVALID_FILE,
+            ("3", "the simulation reached its limit before it could recommend a setting"),
         ],
     },
     Topic {
@@ -409,23 +410,24 @@ pub(super) const TOPICS: &[Topic] = &[
              --grace before the lock expires, and SIGKILL just before it expires. If the lock is lost \
              without warning, SIGKILL follows at most 100ms after SIGTERM. `run` names the processes \
              that it could not stop.",
+            "When the command ends, `run` holds the lock until the processes that it has left in its \
+             session have ended too. It does not wait for a daemon that was started with `setsid`.",
             "SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2 are forwarded to the command. If it \
              is interrupted, the processes that it leaves behind are stopped before the lock is \
-             released. If it ends by itself, they are only reported, unless you pass \
-             --stop-leftovers. After any other signal that would end `run`, such as SIGALRM or \
-             SIGXCPU, it stops the command and its processes, and releases the lock.",
+             released. After any other signal that would end `run`, such as SIGALRM or SIGXCPU, it \
+             stops the command and its processes, and releases the lock.",
             "Ctrl-Z suspends the renewals, too. Unless the job is continued in time, it is stopped as \
              above.",
-            "On Linux, the command is killed when `run` is killed with SIGKILL. Exceptions are the \
-             processes that it has started, and a command that changes its user, like sudo. The lock \
-             then expires after its TTL.",
+            "If `run` is killed with SIGKILL, a second process kills the command and all that it has \
+             started, except for the processes of another user. It does the same if `run` is paused \
+             until the lock is about to expire. The lock then expires after its TTL.",
             "If `run` waits for more than a second, it says why, and who holds the lock. \
              RUST_LOG=leasehold=debug shows everything that the client does. If standard error is \
              blocked, `run` still renews the lock and stops the command in time; at its end, it waits \
              at most 3s to write the rest.",
-            "A LOCK CANNOT STOP LATE WRITES. While `run` or the whole machine is paused or suspended, \
-             the lock expires and another holder may start; the command keeps running until `run` \
-             continues and stops it. A write that it has already sent may also arrive late. If that \
+            "A LOCK CANNOT STOP LATE WRITES. While the whole machine is paused or suspended, the lock \
+             expires and another holder may start; afterwards, the command runs for a moment before \
+             it is stopped. A write that it has already sent may also arrive late. If that \
              matters, use --fenced: the command sends its fencing token with each read and write, and \
              the storage rejects a smaller token than it has seen, and an equal one from another \
              holder.",

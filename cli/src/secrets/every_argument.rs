@@ -53,7 +53,7 @@ fn lines(path: &str, command: &clap::Command) -> Vec<String> {
     }
     // The others are parts of a command, which starts them with arguments of its own.
     let is_for_users = |below: &&clap::Command| {
-        !matches!(below.get_name(), "worker" | "run-child" | "run-waker" | "test-run")
+        !matches!(below.get_name(), "worker" | "run-guardian" | "run-waker" | "test-run")
     };
     for below in command.get_subcommands().filter(is_for_users) {
         lines.extend(self::lines(&format!("{path} {}", below.get_name()), below));

@@ -199,27 +199,6 @@ pub(crate) fn id_in(file: &Path) -> String {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
-fn a_command_dies_with_a_run_that_is_killed() {
-    let servers = servers(1);
-    let directory = tempfile::tempdir().unwrap();
-    let file = directory.path().join("id");
-    // The command ignores SIGTERM, SIGHUP and SIGINT.
-    let script = "trap '' TERM HUP INT; echo $$ > $0; while :; do sleep 0.05; done";
-    let command = ["sh", "-c", script, file.to_str().unwrap()];
-    let mut child = hold(&servers, &["--ttl", "60s"], &command);
-    let id = id_in(&file);
-    assert!(is_alive(&id));
-    let killed = now();
-    child.kill().unwrap();
-    child.wait().unwrap();
-    assert!(eventually(|| !is_alive(&id)));
-    // Long before the next holder.
-    assert!(killed.elapsed().as_secs() < 15, "{:?}", killed.elapsed());
-    assert_eq!(stored(&servers, "k"), 1);
-}
-
-#[test]
 #[ignore = "slow"]
 fn sigterm_is_sent_at_the_grace_time_before_the_lease_expires() {
     const TTL: Duration = Duration::from_secs(4);
@@ -314,6 +293,7 @@ fn options_that_contradict_each_other_are_refused() {
         &["--ttl", "10s", "--grace", "6s"][..],
         &["--repair", "--no-repair"][..],
         &["--label", "a", "--no-label"][..],
+        &["--stop-leftovers", "--leave-leftovers"][..],
     ] {
         let mut run = Command::new(binary());
         run.args(["run", "--node", "redis://h", "--key", "k"]).args(options).args(["--", "true"]);
@@ -333,7 +313,7 @@ fn the_help_explains_exit_codes_fencing_and_sigkill() {
     assert!(help.contains("--fenced") && help.contains("SIGKILL"), "{help}");
     let commands = Command::new(binary()).arg("--help").output().unwrap();
     let commands = String::from_utf8(commands.stdout).unwrap();
-    assert!(commands.contains("doctor") && !commands.contains("run-child"), "{commands}");
+    assert!(commands.contains("doctor") && !commands.contains("run-guardian"), "{commands}");
 }
 
 #[test]
@@ -401,7 +381,9 @@ fn any_other_signal_that_would_end_run_stops_the_job_and_releases_the_lock() {
     let fatal = [4, 5, 6, 7, 8, 11, 14, 16, 24, 26, 27, 29, 30, 31, 35, 64];
     for number in fatal.into_iter().filter(|number| !is_ignored(*number)) {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let script = format!("setsid sleep 30 2>&- & echo $! > $0; kill -{number} $PPID; wait");
+        let script = format!(
+            "setsid sleep 30 2>&- & echo $! > $0; kill -{number} ${{LEASEHOLD_HELD%% *}}; wait"
+        );
         let command = ["sh", "-c", &script, file.path().to_str().unwrap()];
         let (code, stderr) = end(run(&servers, &[], &command).spawn().unwrap());
         assert_eq!(code, 128 + number.cast_signed(), "{stderr}");

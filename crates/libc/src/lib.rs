@@ -1,8 +1,10 @@
 //! Replaces `clock_gettime` and `getrandom` in a test program, for the threads that ask for it.
 //!
 //! Only the macro defines these symbols, so a program that merely links this crate keeps the real ones.
-//! The crate also has signal masks, which need unsafe code too. It is internal to `leasehold`.
+//! The crate also has signal masks and settings for child processes, which need unsafe code too. It is internal to `leasehold`.
 
+#[cfg(unix)]
+pub mod children;
 #[cfg(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64"))]
 pub mod replacements;
 #[cfg(unix)]

@@ -60,3 +60,14 @@ impl AsRef<sigset_t> for SignalSet {
         &self.0
     }
 }
+
+/// SIGHUP, unless this process ignores it. A handler for it would undo `nohup`.
+pub fn hang_up() -> Option<c_int> {
+    // SAFETY: the action consists of integers, and outlives the call, which only reads the present one.
+    let handler = unsafe {
+        let mut action: libc::sigaction = mem::zeroed();
+        libc::sigaction(libc::SIGHUP, ptr::null(), &mut action);
+        action.sa_sigaction
+    };
+    (handler != libc::SIG_IGN).then_some(libc::SIGHUP)
+}

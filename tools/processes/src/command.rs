@@ -22,7 +22,7 @@ pub fn start(
     command: &[OsString],
     servers: &[SocketAddr],
     mark: Option<String>,
-    prepare: impl Fn(&mut Command) -> io::Result<()>,
+    prepare: impl FnOnce(&mut Command) -> io::Result<()>,
 ) -> io::Result<Job> {
     let first = servers.first().ok_or(io::ErrorKind::InvalidInput)?;
     let urls: Vec<String> = servers.iter().map(|address| format!("redis://{address}")).collect();
@@ -59,7 +59,7 @@ pub async fn stop(job: &mut Job, grace: Duration) -> bool {
 
 /// For a command that has sent no request: fails if its exit code says that it never ran.
 pub fn check_executed(command: &[OsString], exit_code: Option<i32>) -> Result<(), Error> {
-    // These are the codes of a shell, and of the process that executes the command.
+    // These are the codes of a shell, and of launchers such as `env`.
     let reason = match exit_code {
         Some(126) => "is not executable",
         Some(127) => "was not found",

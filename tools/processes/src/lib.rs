@@ -10,7 +10,8 @@
 //! - A *worker*, as in [`worker`], is a process of our own program that plays runs and cleans up after them.
 //!
 //! # Reading order
-//! 1. [`job`] starts a job, finds its processes and signals them. [`command`] gives it the addresses of servers.
+//! 1. [`job`] starts a job, finds its processes and signals them. [`command`] gives it the addresses of servers. For
+//!    `run`, a [`job::guardian`] stands between this process and the command.
 //! 2. [`worker`] receives orders, and `session` plays each of them: it runs the [`hooks`], and starts each `copy` and
 //!    `daemon` in an `environment`, with a `port`.
 //! 3. During a run, `terminal` and [`live_output`] get the output as it is written, `load` tells whether a job is busy,
@@ -24,7 +25,7 @@
 //!
 //! | arguments | function |
 //! |---|---|
-//! | `run-child --parent ID -- COMMAND` | [`job::child::become_command`] |
+//! | `run-guardian SOCKET` | [`job::guardian::guard`] |
 //! | `run-waker ID MICROSECONDS` | [`job::suspend::wake_parent`] |
 //! | `test-run [--virtual-time] -- COMMAND` | [`worker::run`] |
 #![warn(missing_docs)]
@@ -45,6 +46,7 @@ mod port;
 mod session;
 mod terminal;
 mod termination;
+mod this_program;
 pub mod variables;
 pub mod via;
 pub mod worker;

@@ -55,6 +55,8 @@ pub(super) enum Cause {
     MaxHold(Duration),
     /// `run` has received a signal that would have ended it.
     Signal(i32),
+    /// The guardian was killed, so nothing would stop the job if `run` were killed too.
+    Unguarded,
 }
 
 /// What came of stopping the command.
@@ -109,8 +111,8 @@ impl fmt::Display for Failure {
             Failure::Nested { key, holder } => write!(
                 f,
                 "lock {key} is held by the `leasehold run` that started this one (process \
-                 {holder}), so each would wait for the other; remove one of them, or unset \
-                 {VARIABLE} if this one runs in the background"
+                 {holder}), so each would wait for the other; remove one of them, or start this \
+                 one in the background with `setsid env -u {VARIABLE}`"
             ),
             Failure::Survivors(names) => write!(f, "{SURVIVORS}: {names}; {SURVIVORS_REMEDY}"),
             Failure::Lost { key, cause, stop, last } => {
@@ -123,6 +125,7 @@ impl fmt::Display for Failure {
                     Cause::MaxHold(time) => {
                         write!(f, "lock {key} was about to reach --max-hold {time:?}")
                     }
+                    Cause::Unguarded => f.write_str("the process that guards the job was killed"),
                     Cause::Signal(signal) => match signal_name(*signal) {
                         Some(name) => write!(f, "received {name}"),
                         None => write!(f, "received signal {signal}"),

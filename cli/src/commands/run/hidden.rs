@@ -1,20 +1,15 @@
 //! The hidden subcommands with which `run` starts this program again.
 
-use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use leasehold_processes::job::{child, suspend};
+use leasehold_processes::job::{guardian, suspend};
 
-/// Options of the hidden subcommand.
+/// Options of the hidden subcommand `run-guardian`.
 #[derive(clap::Args, Debug)]
-pub(crate) struct ChildArgs {
-    /// The process id of `run`
-    #[arg(long)]
-    parent: u32,
-    /// The command and its arguments
-    #[arg(last = true, required = true, value_name = "COMMAND")]
-    command: Vec<OsString>,
+pub(crate) struct GuardianArgs {
+    /// The descriptor of the socket to `run`
+    socket: i32,
 }
 
 /// Options of the hidden subcommand `run-waker`.
@@ -26,8 +21,8 @@ pub(crate) struct WakerArgs {
     microseconds: u64,
 }
 
-pub(crate) fn become_command(args: &ChildArgs) -> ExitCode {
-    child::become_command(args.parent, &args.command, super::report_failed_start)
+pub(crate) fn guard(args: &GuardianArgs) -> ExitCode {
+    guardian::guard(args.socket)
 }
 
 pub(crate) fn wake_parent(args: &WakerArgs) -> ExitCode {

@@ -16,22 +16,22 @@ use leasehold::{
     AcquireError, Builder, Client, ConnectError, Endpoint, Event, Events, Guard, KeyState,
     ReleaseError,
 };
-use leasehold_processes::job::Job;
+use leasehold_processes::job::guarded::GuardedJob;
 use leasehold_processes::job::signals::{SUSPENDING, Signals};
 
-pub(crate) use hidden::{ChildArgs, WakerArgs, become_command, wake_parent};
+pub(crate) use hidden::{GuardianArgs, WakerArgs, guard, wake_parent};
 
 use failure::{Cause, Failure, Stop, exit_code};
 use nesting::LockName;
 use output::print_error;
-use supervisor::Supervisor;
+use supervisor::{Supervisor, time_until_kill};
 
 use crate::duration::{parse_duration, positive_duration};
 use crate::progress::now;
 use crate::servers::connection::{ConnectionArgs, with_shell_remedy};
 use crate::servers::{endpoints, parse_key};
 
-/// `run` does not say why it waits for a lock if it acquires it within this time.
+/// `run` does not say why it waits, for the lock or for leftovers, if the wait is shorter than this.
 const SILENT_WAIT: Duration = Duration::from_secs(1);
 
 /// Options of `leasehold run`.
@@ -79,10 +79,13 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     #[arg(help_heading = "The command")]
     max_hold: Option<Duration>,
-    /// When the command ends by itself, stop the processes that it leaves behind before releasing
-    /// the lock
+    /// When the command ends, stop the processes that it leaves behind, instead of waiting for them
     #[arg(long, help_heading = "The command")]
     stop_leftovers: bool,
+    /// When the command ends, release the lock at once; the processes that it leaves behind go on
+    /// WITHOUT the lock
+    #[arg(long, conflicts_with = "stop_leftovers", help_heading = "The command")]
+    leave_leftovers: bool,
     /// Set the variable FENCING_TOKEN for the command: a number that grows from holder to holder.
     /// After a failover or a loss of data it can repeat or be smaller; the manual says when
     #[arg(long, help_heading = "Fencing tokens")]
@@ -315,28 +318,30 @@ async fn explain_wait(client: &Client, mut events: Events, key: &str, started: I
     }
 }
 
-fn start_job(
-    command: &[OsString],
-    lock: &LockName,
-    fencing_token: Option<u64>,
-) -> Result<Job, Failure> {
-    let started = Job::start(command, lock.line(), |command| {
+async fn start_job(guard: &Guard, args: &RunArgs, lock: &LockName) -> Result<GuardedJob, Failure> {
+    let time_left = time_until_kill(guard, args.grace());
+    let starting = GuardedJob::start(&args.command, lock.line(), time_left, |command| {
         command.env(nesting::VARIABLE, lock.with_outer_locks());
-        command.envs(fencing_token.map(|token| ("FENCING_TOKEN", token.to_string())));
-        Ok(())
+        if args.fenced {
+            command.env("FENCING_TOKEN", guard.fencing_token().to_string());
+        }
     });
-    let command = command.first().cloned().unwrap_or_default();
-    started.map_err(|error| Failure::Start { command, error })
-}
-
-/// For the process that was to execute the command.
-fn report_failed_start(command: OsString, error: std::io::Error) -> ExitCode {
-    let failure = Failure::Start { command, error };
-    // `run` holds the lock until this process ends, so it must not wait for standard error forever.
-    if output::write_during(|| output::print_error(&failure)).is_err() {
-        output::print_directly(&failure);
+    tokio::select! {
+        biased;
+        started = starting => started.map_err(|error| {
+            // Another host may be able to run the command. No exit code would show that nothing has run: a script
+            // can end with 126 or 127 after it has done its work.
+            guard.cancel_min_hold();
+            Failure::Start { command: args.command.first().cloned().unwrap_or_default(), error }
+        }),
+        // Loading a program can hang, as on a network file system.
+        loss = guard.lost() => Err(Failure::Lost {
+            key: args.key.clone(),
+            cause: Cause::Lost(loss),
+            stop: Stop::Complete,
+            last: guard.last_failure(),
+        }),
     }
-    ExitCode::from(failure.code())
 }
 
 async fn run_holding(
@@ -347,22 +352,20 @@ async fn run_holding(
 ) -> Result<u8, Failure> {
     let started = now();
     signals.add(&SUSPENDING).map_err(Failure::System)?;
-    let job = start_job(&args.command, name, args.fenced.then(|| guard.fencing_token()));
-    // Another host may be able to run the command. No exit code shows that nothing has run: a script
-    // can end with 126 or 127 after it has done its work.
-    let job = job.inspect_err(|_| guard.cancel_min_hold())?;
+    let job = start_job(&guard, args, name).await?;
     let mut supervisor = Supervisor { job, guard: &guard, signals, grace: args.grace() };
-    let mut outcome = supervisor.watch().await;
+    let mut outcome = supervisor.wait_for_command().await;
+    if let Ok(ended) = &outcome
+        && !(ended.was_interrupted || args.stop_leftovers || args.leave_leftovers)
+    {
+        outcome = supervisor.wait_for_leftovers().await.and(outcome);
+    }
     if matches!(outcome, Err(Cause::Expiring)) {
         outcome = Err(args.cause_of_expiry(started.elapsed() + guard.remaining()));
     }
     let must_stop = match &outcome {
         Ok(ended) => {
-            // Ctrl-C can end the command before this process has seen the signal.
-            supervisor.has_leftovers().await
-                && (ended.was_interrupted
-                    || args.stop_leftovers
-                    || supervisor.signals.has_pending_ending())
+            (ended.was_interrupted || args.stop_leftovers) && supervisor.outlives_command().await
         }
         Err(_) => true,
     };
@@ -373,14 +376,7 @@ async fn run_holding(
         (Ok(_), Stop::Survivors(names)) => return Err(Failure::Survivors(names)),
         (Ok(ended), _) => ended.status,
     };
-    if supervisor.job.is_running() {
-        print_error(format_args!(
-            "the command has left processes that continue without the lock: {}; let it wait for \
-             them, or pass --stop-leftovers",
-            supervisor.process_names()
-        ));
-    }
-    drop(supervisor);
+    supervisor.job.let_go();
     match guard.release().await {
         Err(ReleaseError::Lost { loss, last }) => {
             Err(lost(Cause::Lost(loss), Stop::Complete, last))

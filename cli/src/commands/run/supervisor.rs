@@ -4,12 +4,15 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use leasehold::{Guard, Loss};
-use leasehold_processes::job::Job;
+use leasehold_history::words::list;
+use leasehold_processes::job::guarded::{Change, GuardedJob};
 use leasehold_processes::job::signals::{ENDING, Received, SUSPENDING, Signals};
 use leasehold_processes::job::suspend::suspend_for;
+use leasehold_processes::job::tree::Entry;
 use rustix::process::Signal;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
+use super::SILENT_WAIT;
 use super::failure::{Cause, Stop};
 use super::output::print_error;
 use crate::progress::now;
@@ -26,9 +29,12 @@ const LINGER: Duration = Duration::from_millis(100);
 /// The time between checks whether processes have ended.
 const POLL: Duration = Duration::from_millis(5);
 
+/// The most processes that a message names.
+const MAX_NAMES: usize = 10;
+
 /// A job and the lease that it runs under.
 pub(super) struct Supervisor<'a> {
-    pub(super) job: Job,
+    pub(super) job: GuardedJob,
     pub(super) guard: &'a Guard,
     pub(super) signals: &'a mut Signals,
     pub(super) grace: Duration,
@@ -41,31 +47,93 @@ pub(super) struct Ended {
     pub(super) was_interrupted: bool,
 }
 
+/// What ends a wait, other than a reason to stop the job.
+enum Seen {
+    /// `run` has received one of the signals in [`ENDING`].
+    RequestToEnd {
+        signal: Signal,
+        from_terminal: bool,
+    },
+    CommandEnded(ExitStatus),
+    NoLeftovers,
+}
+
+/// The time after which the guardian kills the job if it hears no more from `run`. Half of the grace is left for the
+/// killing, and `run` has the other half to stop the job itself.
+pub(super) fn time_until_kill(guard: &Guard, grace: Duration) -> Duration {
+    guard.remaining().saturating_sub(grace / 2)
+}
+
 impl Supervisor<'_> {
     /// Waits until the command ends, or must be stopped.
-    pub(super) async fn watch(&mut self) -> Result<Ended, Cause> {
+    pub(super) async fn wait_for_command(&mut self) -> Result<Ended, Cause> {
         let mut was_interrupted = false;
         loop {
+            match self.watch().await? {
+                Seen::RequestToEnd { signal, from_terminal } => {
+                    was_interrupted = true;
+                    self.job.forward(signal, from_terminal);
+                }
+                Seen::CommandEnded(status) => {
+                    // Ctrl-C can end the command before this process has seen the signal.
+                    was_interrupted |= status.code().is_none() || self.signals.has_pending_ending();
+                    return Ok(Ended { status, was_interrupted });
+                }
+                Seen::NoLeftovers => {}
+            }
+        }
+    }
+
+    /// Waits until no process of the job is left in the session, or they must be stopped.
+    pub(super) async fn wait_for_leftovers(&mut self) -> Result<(), Cause> {
+        let seen = match timeout(SILENT_WAIT, self.watch()).await {
+            Ok(seen) => seen,
+            Err(_) => {
+                print_error(format_args!(
+                    "the command has ended, but the lock is held until these processes have too: {}; \
+                     start a daemon with `setsid`, or pass --stop-leftovers or --leave-leftovers",
+                    names(&self.job.leftovers())
+                ));
+                self.watch().await
+            }
+        };
+        match seen? {
+            // A shell lets its background processes ignore Ctrl-C, so forwarding would not end them.
+            Seen::RequestToEnd { signal, .. } => Err(Cause::Signal(signal.as_raw())),
+            Seen::CommandEnded(_) | Seen::NoLeftovers => Ok(()),
+        }
+    }
+
+    /// Keeps the guardian's deadline and handles other signals until something is [`Seen`]. This is cancel safe.
+    async fn watch(&mut self) -> Result<Seen, Cause> {
+        loop {
+            self.job.set_time_left(time_until_kill(self.guard, self.grace));
+            // The guardian must hear of a renewal long before its deadline.
             let spare_time = self.spare_time();
+            let pause = (spare_time / 2).max(POLL).min(spare_time);
             tokio::select! {
                 // Ctrl-C must be seen even if it has already ended the command.
                 biased;
                 loss = self.guard.lost() => return Err(Cause::Lost(loss)),
                 received = self.signals.next() => match received {
                     Received::Fatal(number) => return Err(Cause::Signal(number)),
+                    Received::ForJob { signal, from_terminal } if ENDING.contains(&signal) => {
+                        return Ok(Seen::RequestToEnd { signal, from_terminal });
+                    }
                     Received::ForJob { signal, from_terminal } => {
-                        was_interrupted |= ENDING.contains(&signal);
                         self.job.forward(signal, from_terminal);
                         if SUSPENDING.contains(&signal) {
                             self.suspend()?;
                         }
                     }
                 },
-                status = self.job.command_ended() => {
-                    was_interrupted |= status.code().is_none();
-                    return Ok(Ended { status, was_interrupted });
-                }
-                () = sleep(spare_time) => {}
+                change = self.job.changed() => return match change {
+                    Change::CommandEnded(status) => Ok(Seen::CommandEnded(status)),
+                    Change::NoLeftovers => Ok(Seen::NoLeftovers),
+                    Change::Overdue => Err(Cause::Expiring),
+                    Change::Unguarded => Err(Cause::Unguarded),
+                },
+                () = sleep(pause) => {}
             }
             // A renewal may have extended the lease during the sleep.
             if self.spare_time().is_zero() && self.guard.is_held() {
@@ -74,8 +142,8 @@ impl Supervisor<'_> {
         }
     }
 
-    /// Whether processes outlive the command by more than a moment.
-    pub(super) async fn has_leftovers(&mut self) -> bool {
+    /// Whether any process of the job outlives the command by more than a moment.
+    pub(super) async fn outlives_command(&mut self) -> bool {
         let deadline = now() + LINGER.min(self.spare_time());
         while self.job.is_running() {
             if now() >= deadline {
@@ -95,7 +163,7 @@ impl Supervisor<'_> {
         while self.job.is_running() {
             self.job.send(Signal::KILL);
             if killed.elapsed() > KILL_TIMEOUT {
-                return Stop::Survivors(self.process_names());
+                return Stop::Survivors(names(&self.job.processes()));
             }
             sleep(POLL).await;
         }
@@ -106,12 +174,6 @@ impl Supervisor<'_> {
         } else {
             Stop::Complete
         }
-    }
-
-    /// The remaining processes, for a message.
-    pub(super) fn process_names(&self) -> String {
-        let names: Vec<String> = self.job.processes().iter().map(ToString::to_string).collect();
-        if names.is_empty() { "ids unknown".to_owned() } else { names.join(", ") }
     }
 
     /// Sends SIGTERM, and waits until the job has ended or its grace is over.
@@ -126,6 +188,8 @@ impl Supervisor<'_> {
         if grace.is_zero() || !self.job.is_running() {
             return;
         }
+        // The job gets the whole grace before the guardian kills it.
+        self.job.set_time_left(grace);
         self.job.send(Signal::TERM);
         // A suspended process cannot handle SIGTERM.
         self.job.send(Signal::CONT);
@@ -168,6 +232,13 @@ impl Supervisor<'_> {
     fn spare_time(&self) -> Duration {
         self.guard.remaining().saturating_sub(self.grace)
     }
+}
+
+fn names(processes: &[Entry]) -> String {
+    if processes.is_empty() {
+        return "ids unknown".to_owned();
+    }
+    list(processes.iter().map(ToString::to_string), MAX_NAMES)
 }
 
 fn grace_after(loss: Loss) -> Duration {

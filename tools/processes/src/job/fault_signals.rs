@@ -9,7 +9,8 @@ use leasehold_libc::signal_set::SignalSet;
 use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
 use tokio::sync::mpsc::UnboundedSender;
 
-fn signals() -> SignalSet {
+/// A command must begin with these signals unblocked.
+pub(super) fn signals() -> SignalSet {
     SignalSet::of(&[SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP])
 }
 
@@ -21,9 +22,4 @@ pub(super) fn listen(numbers: UnboundedSender<i32>) -> io::Result<()> {
         while signals().wait().is_ok_and(|number| numbers.send(number).is_ok()) {}
     };
     thread::Builder::new().name("fault signals".to_owned()).spawn(forward).map(drop)
-}
-
-/// Unblocks them in this thread, before it starts the command, which would inherit the mask.
-pub(super) fn unblock() {
-    signals().unblock();
 }

@@ -1,7 +1,9 @@
 //! The user's command, together with the processes that it starts, for `run`, `fake` and `test`.
 
-pub mod child;
 mod fault_signals;
+pub mod guarded;
+pub mod guardian;
+mod leftovers;
 pub mod signals;
 pub(crate) mod sockets;
 pub mod suspend;
@@ -12,12 +14,13 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::process::{Command, ExitStatus};
+use std::process::{Child, Command, ExitStatus};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use leasehold_libc::children::{kill_with_parent, unblock_signals};
 use rustix::process::{
     Pid, Signal, WaitOptions, getpgrp, getpid, kill_process, kill_process_group,
-    test_kill_process_group, wait,
+    test_kill_process_group, wait, waitpid,
 };
 
 use signals::Arrivals;
@@ -28,6 +31,8 @@ pub struct Job {
     command: Pid,
     /// Set when the command has ended. Its id may then be reused.
     status: Option<ExitStatus>,
+    /// The parent of the command, while that is a [`guardian`] which has not ended.
+    guardian: Option<Pid>,
     child_ended: Arrivals,
     /// Whether the command has its own process group. On a terminal it has not, because it could
     /// not read from the terminal.
@@ -41,47 +46,65 @@ pub struct Job {
 }
 
 impl Job {
-    /// `prepare` sets the streams and the environment, which must contain the text `mark`.
+    /// `prepare` sets the streams and the environment, which must contain the text `mark`. On Linux, the command is
+    /// killed when the thread that calls this ends.
     pub fn start(
         command: &[OsString],
         mark: String,
-        prepare: impl Fn(&mut Command) -> io::Result<()>,
+        prepare: impl FnOnce(&mut Command) -> io::Result<()>,
     ) -> io::Result<Job> {
         let (program, arguments) = command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
-        let child_ended = Arrivals::of(&[Signal::CHILD])?;
-        let adopts_orphans = tree::adopt_orphans();
-        let has_other_children = getpid().is_init() || reap();
-        // Where only a group can reach the descendants, that matters more than prompts on /dev/tty.
-        let may_prompt = adopts_orphans && File::open("/dev/tty").is_ok();
-        let leads_group = !io::stdin().is_terminal() && !may_prompt;
-        let start = |mut command: Command| {
-            prepare(&mut command)?;
+        let mut command = Command::new(program);
+        command.args(arguments);
+        kill_with_parent(&mut command);
+        unblock_signals(&mut command, fault_signals::signals());
+        prepare(&mut command)?;
+        Job::spawn(mark, |adopts_orphans| {
+            // Where only a group can reach the descendants, that matters more than prompts on /dev/tty.
+            let may_prompt = adopts_orphans && File::open("/dev/tty").is_ok();
+            let leads_group = !io::stdin().is_terminal() && !may_prompt;
             if leads_group {
                 command.process_group(0);
             }
-            command.spawn()
-        };
-        // If that fails, the command is started directly, and may outlive a `run` that is killed.
-        let started = child::killed_with_parent(command).and_then(|command| start(command).ok());
-        let child = match started {
-            Some(child) => child,
-            None => {
-                fault_signals::unblock();
-                let mut direct = Command::new(program);
-                direct.args(arguments);
-                start(direct)?
-            }
-        };
+            Ok((command.spawn()?, leads_group))
+        })
+    }
+
+    /// `spawn` is told whether this process adopts orphans. It returns the child, and whether that leads a group.
+    fn spawn(
+        mark: String,
+        spawn: impl FnOnce(bool) -> io::Result<(Child, bool)>,
+    ) -> io::Result<Job> {
+        let child_ended = Arrivals::of(&[Signal::CHILD])?;
+        let adopts_orphans = tree::adopt_orphans();
+        let has_other_children = getpid().is_init() || reap();
+        let (child, leads_group) = spawn(adopts_orphans)?;
         commands().insert(Pid::from_child(&child).as_raw_pid(), None);
         Ok(Job {
             command: Pid::from_child(&child),
             status: None,
+            guardian: None,
             child_ended,
             leads_group,
             adopts_orphans,
             has_other_children,
             mark,
         })
+    }
+
+    /// From now on, the child that was started is the guardian of this command.
+    fn follow(&mut self, command: Pid, leads_group: bool) {
+        self.guardian = Some(std::mem::replace(&mut self.command, command));
+        self.leads_group = leads_group;
+    }
+
+    /// Kills the guardian and collects it. The processes of the job go on.
+    fn dismiss_guardian(&mut self) {
+        if let Some(guardian) = self.guardian.take() {
+            // It may have ended already, but its id is not reused before it is collected.
+            let _ = kill_process(guardian, Signal::KILL);
+            let _ = waitpid(Some(guardian), WaitOptions::empty());
+        }
     }
 
     /// Waits until the command itself ends. This is cancel safe.
@@ -98,7 +121,8 @@ impl Job {
     /// Whether the command or a process that it has started still exists.
     pub fn is_running(&mut self) -> bool {
         let has_children = self.reap();
-        if self.status.is_none() {
+        // A guardian ends when the last process of its job has.
+        if self.status.is_none() || self.guardian.is_some() {
             true
         } else if !self.adopts_orphans {
             self.leads_group
@@ -123,12 +147,15 @@ impl Job {
 
     /// The processes of the job, as far as the system lists them.
     pub fn processes(&self) -> Vec<Entry> {
-        tree::descendants(|child| {
+        let mut processes = tree::descendants(|child| {
             !self.has_other_children
+                || Some(child.id) == self.guardian
                 || (self.status.is_none() && child.id == self.command)
                 || child.group == Some(self.command)
                 || child.has_in_environment(&self.mark)
-        })
+        });
+        processes.retain(|process| Some(process.id) != self.guardian);
+        processes
     }
 
     /// The CPU time of its processes so far, in ticks of the system's clock.
@@ -143,6 +170,10 @@ impl Job {
 
     /// Sends a signal to every process of the job, once.
     pub fn send(&self, signal: Signal) {
+        if signal == Signal::KILL {
+            // A search of many processes takes time, in which they would go on working.
+            self.send_to(&[], signal);
+        }
         self.send_to(&self.processes(), signal);
     }
 
@@ -184,9 +215,13 @@ impl Job {
 
     fn reap(&mut self) -> bool {
         let has_children = reap();
-        if self.status.is_none() {
-            self.status = commands().get(&self.command.as_raw_pid()).copied().flatten();
+        let status_of = |id: Pid| commands().get(&id.as_raw_pid()).copied().flatten();
+        let status_of_guardian = self.guardian.and_then(status_of);
+        if status_of_guardian.is_some() {
+            self.guardian = None;
         }
+        // The command has ended before its guardian, or is killed with it.
+        self.status = self.status.or_else(|| status_of(self.command)).or(status_of_guardian);
         has_children
     }
 }

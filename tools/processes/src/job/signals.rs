@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
+use leasehold_libc::signal_set::hang_up;
 use leasehold_proc_files as proc_files;
 use rustix::process::Signal;
 use signal_hook::iterator::backend::SignalDelivery;
@@ -74,6 +75,12 @@ impl Arrivals {
         let (read, write) = UnixStream::pair()?;
         let numbers = signals.iter().map(|signal| signal.as_raw());
         SignalDelivery::with_pipe(read, write.into_std()?, SignalOnly, numbers).map(Arrivals)
+    }
+
+    /// Listens for Ctrl-C, SIGTERM, and a hang-up unless that is ignored.
+    pub fn of_requests_to_end() -> io::Result<Arrivals> {
+        let hang_up = hang_up().and_then(Signal::from_named_raw);
+        Arrivals::of(&Vec::from_iter([Signal::INT, Signal::TERM].into_iter().chain(hang_up)))
     }
 
     /// Waits until a signal has arrived since the last call. This is cancel safe.

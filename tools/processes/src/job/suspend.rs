@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use rustix::process::{Signal, getppid, kill_process};
 
-use super::child;
+use crate::this_program::this_program;
 
 /// Suspends this process until it receives SIGCONT, but at most for `limit`.
 pub fn suspend_for(limit: Duration) -> io::Result<()> {
-    let mut waker = child::this_program()?;
+    let mut waker = this_program("leasehold")?;
     waker.arg("run-waker").arg(std::process::id().to_string()).arg(limit.as_micros().to_string());
     waker.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     // In its own group, the terminal does not suspend it.

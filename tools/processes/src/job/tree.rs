@@ -1,8 +1,8 @@
 //! Finds the processes that the command has started, in Linux's `/proc`.
 //!
 //! A process group is not enough: on a terminal the command shares that of `run`, and programs such
-//! as `timeout` and `setsid` leave it. So `run` adopts orphans (`PR_SET_CHILD_SUBREAPER`), and
-//! everything that the command starts remains a descendant of `run`.
+//! as `timeout` and `setsid` leave it. So this process adopts orphans (`PR_SET_CHILD_SUBREAPER`), and
+//! everything that the command starts remains its descendant.
 
 use std::collections::BTreeMap;
 use std::{fmt, fs, iter};
@@ -14,6 +14,9 @@ use rustix::process::{Pid, Signal, getpid, kill_process, test_kill_process};
 pub struct Entry {
     pub(crate) id: Pid,
     pub(super) group: Option<Pid>,
+    pub(super) session: i32,
+    /// Whether all its threads have ended, and it only waits to be collected.
+    pub(super) has_exited: bool,
     /// Its CPU time, and that of the children that it has waited for.
     pub(super) cpu_ticks: u64,
     pub(crate) parent: Option<Pid>,
@@ -21,13 +24,15 @@ pub struct Entry {
 }
 
 impl Entry {
-    fn read(id: Pid) -> Option<Entry> {
+    pub(super) fn read(id: Pid) -> Option<Entry> {
         let stat = proc_files::stat(&id)?;
         Some(Entry {
             id,
             // A parent or a group outside this namespace has the id 0.
             parent: positive_id(stat.ppid),
             group: positive_id(stat.pgrp),
+            session: stat.session,
+            has_exited: stat.state == 'Z' && stat.num_threads <= 1,
             cpu_ticks: (stat.utime + stat.stime).saturating_add_signed(stat.cutime + stat.cstime),
             name: stat.comm,
         })

@@ -12,8 +12,8 @@ use rustix::process::Pid;
 use super::{Message, NAME};
 use crate::error::Error;
 use crate::hooks::Commands;
-use crate::job::child::this_program;
 use crate::other_servers::Watch;
+use crate::this_program::this_program;
 
 /// How long a worker that has exceeded its limit in real time gets to clean up.
 const CLEAN_UP: Duration = Duration::from_secs(10);
@@ -35,7 +35,7 @@ impl Worker {
         has_virtual_time: bool,
         prepare: impl FnOnce(&mut Command),
     ) -> io::Result<Worker> {
-        let mut worker = this_program()?;
+        let mut worker = this_program("leasehold")?;
         worker.arg(NAME).args(has_virtual_time.then_some("--virtual-time"));
         worker.arg("--").args(command);
         prepare(&mut worker);
