@@ -41,10 +41,10 @@ pub fn command(folder: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(binary().canonicalize().expect("the program exists"));
     command.args(arguments).current_dir(folder).stdin(Stdio::null());
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    // `test` would warn of the developer's own servers.
+    // `test` and `init` would stop because of the developer's own servers.
     for (name, _) in std::env::vars_os() {
         if ["_URL", "_URI", "_DSN", "HOST"].iter().any(|end| name.to_string_lossy().ends_with(end))
-            && arguments.first() == Some(&"test")
+            && matches!(arguments.first(), Some(&("test" | "init")))
         {
             command.env_remove(name);
         }

@@ -1,4 +1,4 @@
-//! `leasehold test` names the servers that are not its own, and asks at a terminal.
+//! `leasehold test` names the servers that are not its own, and uses them only with consent.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -8,7 +8,6 @@ use std::process::{Child, Command};
 use leasehold_tests::command::{Ended, command};
 use leasehold_tests::{eventually, signal};
 use rustix::pty::{self, OpenptFlags};
-use serde_json::{Value, json};
 use tempfile::TempDir;
 
 const QUESTION: &str = "[y/N]";
@@ -131,53 +130,62 @@ fn a_program_is_stopped_while_its_connection_is_asked_about() {
 
 #[test]
 #[ignore = "slow"]
-fn ci_and_json_get_no_question() {
+fn ci_and_json_get_no_question_and_no_run() {
     for (options, variable) in [(&["--json"][..], "OTHER"), (&[], "CI")] {
         let project = Project::new();
         let mut test = project.test(options, "true");
         test.env("JOBS", project.url()).env(variable, "true");
-        assert_eq!((Terminal::start(test).finish(""), project.runs().len()), (Some(1), 1));
+        assert_eq!((Terminal::start(test).finish(""), project.runs().len()), (Some(2), 0));
+    }
+}
+
+/// The options that an error asks for.
+fn advised_options(stderr: &str) -> Vec<&str> {
+    stderr[stderr.find("--allow-server").unwrap()..].split_whitespace().collect()
+}
+
+#[test]
+fn without_a_terminal_nothing_runs_until_all_printed_options_are_given() {
+    for name in ["test", "init"] {
+        let project = Project::new();
+        let many: String =
+            (1..30).map(|n| format!("QUEUE_{n}=redis://127.0.0.1:{n}\r\n")).collect();
+        let file = format!("\u{feff}REDIS_URL={}\r\n{many}", project.url());
+        fs::write(project.folder.path().join(".env"), file).unwrap();
+        let run = |options: &[&str]| {
+            let words = [&[name], options, &["--", "sh", "-c", "echo $$ >>runs; exit 1"]].concat();
+            let mut run = command(project.folder.path(), &words);
+            run.env_clear().env("PATH", std::env::var_os("PATH").unwrap());
+            Ended::from(run.env("JOBS", "amqp://127.0.0.1:30").output().unwrap())
+        };
+        let Ended { code, stderr, .. } = run(&[]);
+        assert_eq!((code, project.runs().len()), (2, 0), "{stderr}");
+        assert!(!stderr.contains("hunter2"), "{stderr}");
+        let options = advised_options(&stderr);
+        assert_eq!((run(&options[2..]).code, project.runs().len()), (2, 0));
+        assert_eq!((run(&options).code, project.runs().len()), (1, 1));
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn without_a_terminal_servers_are_named_at_once_and_in_the_result_unless_they_are_allowed() {
+fn without_a_terminal_a_program_is_killed_at_a_connection_that_is_not_allowed() {
     let project = Project::new();
     let Project { address, .. } = &project;
-    fs::write(
-        project.folder.path().join(".env"),
-        format!("\u{feff}REDIS_URL={}\r\n", project.url()),
-    )
-    .unwrap();
-    let script = format!(
-        "cat .env; exec 3<>/dev/tcp/$REDIS_HOST/$REDIS_PORT; echo INCR a >&3; {}; sleep 2",
-        project.connect()
-    );
-    let named = |options: &[&str]| {
-        let mut test = project.test(&[&["--json"], options].concat(), &script);
-        let Ended { stdout, stderr, .. } = test
-            .env("REDIS_HOST", "replaced.invalid")
-            .env("MOCK", address)
-            .env("MOCK_HOST", "localhost")
-            .output()
-            .unwrap()
-            .into();
-        assert!(!stdout.contains("hunter2") && !stderr.contains("hunter2"));
-        (
-            serde_json::from_str::<Value>(&stdout).unwrap()["other_servers"].take(),
-            stderr.matches(address).count(),
-        )
+    let run = |options: &[&str], seconds| {
+        let script = format!("{}; sleep {seconds}; echo late >>runs", project.connect());
+        let mut test = project.test(options, &script);
+        Ended::from(test.env("MOCK", address).env("MOCK_HOST", "localhost").output().unwrap())
     };
-    let both = json!([
-        {"address": address, "variable": "REDIS_URL", "file": ".env"},
-        {"address": address, "variable": null, "file": null},
-    ]);
-    assert_eq!(named(&["--allow-server", "localhost:1", "--allow-server", "MOCK_HOST"]), (both, 2));
-    for value in [address, "localhost", "REDIS_URL", "MOCK"] {
-        assert_eq!(named(&["--allow-server", value]), (json!([]), 0), "{value}");
+    let Ended { code, stderr, .. } =
+        run(&["--allow-server", "localhost:1", "--allow-server", "MOCK_HOST"], 60);
+    assert_eq!((code, project.runs().len()), (2, 1), "{stderr}");
+    assert_eq!(advised_options(&stderr), ["--allow-server", address]);
+    assert_eq!(project.state(), None);
+    for value in [address, "localhost", "MOCK"] {
+        assert_eq!(run(&["--allow-server", value], 1).code, 1, "{value}");
     }
-    assert_eq!(named(&["--via", "MOCK"]), (json!([]), 0));
+    assert_eq!(run(&["--via", "MOCK"], 1).code, 1);
 }
 
 #[test]
@@ -195,8 +203,13 @@ fn a_service_on_another_redis_is_ended_when_its_time_is_up() {
     let project = Project::new();
     let script = format!("{}; sleep 30; echo late >>runs", project.connect());
     let mut test = project.test(&["--for", "1s", "--patience", "1s"], &script);
-    let Ended { stdout, .. } = test.env("JOBS", project.url()).output().unwrap().into();
-    assert!(stdout.starts_with("Nothing checked: the service used another Redis"), "{stdout}");
+    test.env("JOBS", project.url());
+    let mut terminal = Terminal::start(test);
+    terminal.read();
+    terminal.screen.write_all(b"y\n").unwrap();
+    let result = terminal.read();
+    assert!(result.contains("the service used another Redis"), "{result}");
+    assert_eq!(terminal.child.wait().unwrap().code(), Some(1));
     assert_eq!(project.runs().len(), 1);
 }
 

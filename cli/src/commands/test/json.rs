@@ -1,7 +1,6 @@
 //! The results as JSON.
 
 use leasehold_history::Severity;
-use leasehold_processes::other_servers::OtherServer;
 use leasehold_program_tester::{
     Coverage, ErrorReply, Explored, Hazard, MomentKind, Origin, Timeline, Trigger, Verdict, rounded,
 };
@@ -28,7 +27,6 @@ pub(super) struct Json<'a> {
     work: Work<'a>,
     hazards: Vec<HazardResult<'a>>,
     notes: Vec<String>,
-    other_servers: &'a [OtherServer],
     faults: Vec<JsonCell<'a>>,
     explored: Option<Explored>,
     schedules: Option<&'a Coverage>,
@@ -173,7 +171,6 @@ pub(super) fn of<'a>(summary: &Summary<'a>) -> Json<'a> {
         },
         hazards: summary.entries.iter().map(|entry| hazard(summary, entry)).collect(),
         notes: summary.all_notes(),
-        other_servers: summary.other_servers,
         faults: table::json(results),
         explored: results.explored,
         schedules: results.coverage.as_ref(),

@@ -79,7 +79,7 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
             .map(|(test, own)| OtherServers::configured(test, own))
             .collect();
         other_servers::warn_of_unknown_variables(&others);
-        others.iter().try_for_each(|others| consent.obtain(&others.found))?;
+        consent.obtain(&Vec::from_iter(others.iter().flat_map(|others| others.found.clone())))?;
         let descriptions = Descriptions::check(descriptions, &stop, args.quiet || args.json)?;
         let mut ended = Vec::new();
         for ((test, servers), mut others) in tests.iter().zip(&servers).zip(others) {

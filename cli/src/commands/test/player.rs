@@ -116,7 +116,10 @@ impl<'a> Workers<'a> {
     fn look_for_other_servers(&self, watch: &mut Watch) -> Result<bool, Failure> {
         let (consent, others) = &mut *self.others.lock().unwrap_or_else(PoisonError::into_inner);
         let new = consent.look(watch, others);
-        Ok(!new.is_empty() && self.progress.hidden(|| consent.obtain_during(watch, &new))?)
+        if !new.is_empty() {
+            self.progress.hidden(|| consent.obtain_during(watch, &new))?;
+        }
+        Ok(!new.is_empty())
     }
 
     /// How long a service gets to use the servers of the test, once it is known to use another Redis.

@@ -9,30 +9,22 @@ mod watch;
 
 use std::fmt;
 
-use serde::Serialize;
-
 use crate::address::Address;
 pub use configured::{Source, env_files, parse_env_file};
 pub use variable::Wanted;
 pub use watch::Watch;
 
 /// A server that `test` has not started, and that no option allows.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OtherServer {
     /// Where the server is. The host is empty for a Unix socket, or if the address cannot be read.
-    #[serde(serialize_with = "text_or_null")]
     pub address: Address,
     /// `None` if it was seen as a connection.
     pub variable: Option<String>,
     /// The `.env` that has the variable.
     pub file: Option<String>,
     /// Whether its port, its URL or the name of its variable shows that it is Redis.
-    #[serde(skip)]
     pub is_redis: bool,
-}
-
-fn text_or_null<S: serde::Serializer>(address: &Address, out: S) -> Result<S::Ok, S::Error> {
-    (!address.host.is_empty()).then(|| address.to_string()).serialize(out)
 }
 
 impl fmt::Display for OtherServer {

@@ -1,4 +1,4 @@
-//! Names the servers that a command may use beside those of the test, and asks before it goes on there.
+//! Names the servers that a command may use beside those of the test, and goes on there only with consent.
 //!
 //! They are found in its variables before it starts, and among its connections in the first run. None is contacted.
 
@@ -18,7 +18,7 @@ use super::selection::Test;
 use crate::exit::{Failure, print_notice, print_warning};
 use crate::layout::shell_argument;
 
-/// So many servers are named in a sentence. The JSON has all.
+/// The most servers that a sentence names. The advice has the options for all.
 const SHOWN: usize = 20;
 
 /// A sentence that names them, and what to do.
@@ -33,11 +33,10 @@ pub(super) fn warning(servers: &[OtherServer]) -> Option<(String, String)> {
     };
     let servers = Vec::from_iter(servers.iter().filter(|it| !is_repeated(it)));
     let names = list(servers.iter().map(ToString::to_string), SHOWN);
-    let values =
-        servers.iter().take(SHOWN).map(|it| it.variable.clone().unwrap_or(it.address.to_string()));
-    let mut options: Vec<String> =
-        values.map(|value| format!("--allow-server {}", shell_argument(value))).collect();
-    options.dedup();
+    let values: BTreeSet<String> =
+        servers.iter().map(|it| it.variable.clone().unwrap_or(it.address.to_string())).collect();
+    let options: Vec<String> =
+        values.iter().map(|value| format!("--allow-server {}", shell_argument(value))).collect();
     let text = format!("the command {verb} servers that are not the test's own: {names}");
     let advice = format!(
         "point it at $REDIS_URL or at throwaway servers; if their data may be lost, add {}",
@@ -122,33 +121,36 @@ pub(super) fn warn_of_unknown_variables(tests: &[OtherServers]) {
     }
 }
 
-/// Tells the user of each server once, in all tests of a call.
+/// Asks the user about each server once, in all tests of a call. If nobody can be asked, the answer is no.
 pub(super) struct Consent {
     can_ask: bool,
     stop: Arc<AtomicBool>,
-    told: Vec<OtherServer>,
+    agreed: Vec<OtherServer>,
 }
 
 impl Consent {
     pub(super) fn new(is_json: bool, stop: Arc<AtomicBool>) -> Self {
-        Consent { can_ask: !is_json && question::can_ask(), stop, told: Vec::new() }
+        Consent { can_ask: !is_json && question::can_ask(), stop, agreed: Vec::new() }
     }
 
     /// Fails if the user does not agree.
     pub(super) fn obtain(&mut self, servers: &[OtherServer]) -> Result<(), Failure> {
         let new: Vec<OtherServer> =
-            servers.iter().filter(|it| !self.told.contains(it)).cloned().collect();
+            servers.iter().filter(|it| !self.agreed.contains(it)).cloned().collect();
         let Some((text, advice)) = warning(&new) else { return Ok(()) };
-        print_warning(&text);
-        if self.can_ask {
-            print_notice(
-                "It will run many times, and be paused and killed. Data and jobs on those servers can be lost.",
-            );
-            if !question::agrees(&self.stop) {
-                return Err(Failure::Argument(format!("the command was not tested; {advice}")));
-            }
+        if !self.can_ask {
+            return Err(Failure::Argument(format!(
+                "{text}; it was not tested, because data and jobs there could be lost; {advice}"
+            )));
         }
-        self.told.extend(new);
+        print_warning(&text);
+        print_notice(
+            "It will run many times, and be paused and killed. Data and jobs on those servers can be lost.",
+        );
+        if !question::agrees(&self.stop) {
+            return Err(Failure::Argument(format!("the command was not tested; {advice}")));
+        }
+        self.agreed.extend(new);
         Ok(())
     }
 
@@ -166,27 +168,28 @@ impl Consent {
             let server =
                 OtherServer { address: address.clone(), variable: None, file: None, is_redis };
             if !others.found.contains(&server) && !is_among(&others.allowed) {
-                let told = Vec::from_iter(self.told.iter().flat_map(|it| it.address.with_ports()));
-                new.extend((!self.can_ask || !is_among(&told)).then(|| server.clone()));
+                let agreed = self.agreed.iter().flat_map(|it| it.address.with_ports());
+                if !is_among(&Vec::from_iter(agreed)) {
+                    new.push(server.clone());
+                }
                 others.found.push(server);
             }
         }
         new
     }
 
-    /// [`obtain`](Self::obtain) during a run. Returns whether that was stopped for a question, which spoils its times.
+    /// [`obtain`](Self::obtain) during a run. The run is stopped meanwhile, which spoils its times.
     pub(super) fn obtain_during(
         &mut self,
         watch: &Watch,
         servers: &[OtherServer],
-    ) -> Result<bool, Failure> {
-        if !self.can_ask {
-            return self.obtain(servers).map(|()| false);
-        }
+    ) -> Result<(), Failure> {
         watch.stop();
-        print_notice("leasehold test: the command is stopped until you answer");
+        if self.can_ask {
+            print_notice("leasehold test: the command is stopped until you answer");
+        }
         self.obtain(servers).inspect_err(|_| watch.kill())?;
         watch.resume();
-        Ok(true)
+        Ok(())
     }
 }
