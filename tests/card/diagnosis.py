@@ -152,7 +152,10 @@ def finding_of(entry: dict[str, Any]) -> Finding:
 def diagnose(program: Path, run: Path, form: str) -> Diagnosis:
     logs = sorted(map(str, (run / form).glob("node*.log")))
     ended = subprocess.run(
-        [str(program), "diagnose", "--json", *logs], check=False, capture_output=True, text=True
+        [str(program), "diagnose", "--json", "--show-tokens", *logs],
+        check=False,
+        capture_output=True,
+        text=True,
     )
     is_empty = ended.returncode == 2 and (
         "the recording has no command" in ended.stderr

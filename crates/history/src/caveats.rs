@@ -49,6 +49,10 @@ pub struct CaveatInput<'a> {
     pub report: &'a Report,
     /// The keys of the report, in the order in which to name them.
     pub keys: &'a [&'a KeyStats],
+    /// How to show the key of each possible finding.
+    pub possible_keys: Vec<String>,
+    /// How to show the keys that are no locks, with their counts.
+    pub other_keys: Vec<(String, u64)>,
     /// The patterns with which the user has selected keys.
     pub patterns: &'a [String],
     /// One for each log.
@@ -66,8 +70,10 @@ impl CaveatInput<'_> {
     /// The warnings, then the notes. Each names up to `limit` logs or keys.
     pub fn caveats(&self, limit: usize) -> Vec<Caveat> {
         let mut caveats = Caveats { input: self, limit, all: Vec::new() };
-        let possible = self.report.possible_findings.iter().map(|finding| {
-            let key = self.key_name(&finding.key, finding.database);
+        let possible = self.report.possible_findings.iter().zip(&self.possible_keys);
+        let is_masked = possible.clone().any(|(finding, key)| finding.key != *key);
+        let possible = possible.map(|(finding, key)| {
+            let key = self.key_name(key, finding.database);
             format!("{key} has {} ({})", finding.cause.name(), counted(finding.count, "time"))
         });
         caveats.add_list(
@@ -78,6 +84,10 @@ impl CaveatInput<'_> {
             ),
             possible,
         );
+        if is_masked {
+            let text = "a key that may be no lock may be private, so ? and * hide its name; --show-tokens shows it";
+            caveats.add(Note, "hidden_keys", text);
+        }
         let blind = self.keys.iter().filter_map(|stats| {
             Some(format!(
                 "{} ({})",
@@ -174,7 +184,7 @@ impl Caveats<'_> {
                         while a lock is acquired and released, or name its keys with --key PATTERN";
             self.add(Warning, "no_locks", text);
         }
-        let others = report.other_keys.iter();
+        let others = input.other_keys.iter();
         let others =
             others.map(|(pattern, count)| format!("{} ({count})", input.key_name(pattern, 0)));
         let text = "not counted as locks without --key PATTERN";

@@ -128,6 +128,35 @@ pub(crate) fn has_word(key: &[u8], wanted: &[&str]) -> bool {
     words(key).any(|word| is_any(word, wanted))
 }
 
+/// A key with such a word may be a one-time code, which is compared and deleted just as a lock is.
+pub(crate) const CODE_WORDS: [&str; 7] =
+    ["otp", "totp", "mfa", "captcha", "csrf", "passcode", "magic"];
+/// A key with one of these words may be a one-time code too, but only if its value is short enough to be typed.
+pub(crate) const WEAK_CODE_WORDS: [&str; 11] = [
+    "code",
+    "codes",
+    "pin",
+    "sms",
+    "fa",
+    "verify",
+    "verification",
+    "confirm",
+    "reset",
+    "login",
+    "auth",
+];
+
+/// A key with a word of each list, such as `verify:email`, holds the token of a link.
+pub(crate) const LINK_WORDS: [[&str; 4]; 2] =
+    [["verify", "verification", "confirm", "reset"], ["email", "password", "link", "token"]];
+
+/// The words in a key that bear on whether it is a lock.
+pub(crate) fn telling_words(key: &[u8]) -> impl Iterator<Item = &'static str> {
+    let of_codes = CODE_WORDS.into_iter().chain(WEAK_CODE_WORDS).chain(LINK_WORDS[1]);
+    let of_codes = of_codes.filter(|word| has_word(key, &[word]));
+    says_lock(key).then_some("lock").into_iter().chain(of_codes)
+}
+
 /// Whether the key calls itself a lock: in a word of its own, in camel case, or in a compound such as `joblock`.
 pub fn says_lock(key: &[u8]) -> bool {
     words(key).any(|word| {

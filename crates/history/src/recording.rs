@@ -3,10 +3,10 @@
 //! A proxy only knows that a request ran between its sending and its reply. One that has found its holder gets
 //! the first of these times, and any other the second. So a release comes before the grant that it made possible.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::monitor::write;
-use crate::{History, Note, Options, Redactor, Request};
+use crate::{HiddenKeys, History, Note, Options, Redactor, Request};
 
 /// Begins a recording. The number that follows is the version of its format.
 pub const RECORDING: &str = "# leasehold recording ";
@@ -33,11 +33,14 @@ enum Entry {
 }
 
 impl Recorder {
-    /// `salt` is that of the [`Redactor`]. `keys` are those of [`Options`].
+    /// `salt` is that of the [`HiddenKeys`]. `keys` are those of [`Options`].
     pub fn new(salt: u128, keys: Vec<String>) -> Recorder {
         Recorder {
-            history: History::new(1, Options { keys, ..Options::default() }),
-            redactor: Redactor::new(salt, false),
+            redactor: Redactor::new(HiddenKeys::new(salt, &keys), false),
+            history: History::new(
+                1,
+                Options { keys, lists_compared_keys: true, ..Options::default() },
+            ),
             waiting: BTreeMap::new(),
             arrivals: 0,
             written_until: 0,
@@ -47,7 +50,9 @@ impl Recorder {
 
     /// The first line of the file.
     pub fn header() -> String {
-        format!("{RECORDING}{RECORDING_VERSION}: lock traffic with replies, and values hashed\n")
+        format!(
+            "{RECORDING}{RECORDING_VERSION}: lock traffic with replies; values are hashed, and so are keys that may be private\n"
+        )
     }
 
     /// The recording begins `at` this time.
@@ -116,10 +121,10 @@ impl Recorder {
         text
     }
 
-    /// The last lines of a recording that ends `at` this time.
-    pub fn finish(mut self, at: i64) -> String {
+    /// The last lines of a recording that ends `at` this time, and the keys to make [readable](HiddenKeys::readable).
+    pub fn finish(mut self, at: i64) -> (String, BTreeSet<Vec<u8>>) {
         let last = self.waiting.last_key_value().map_or(at, |((last, _), _)| at.max(*last));
         self.wait(last, Entry::Watching);
-        self.lines(i64::MAX)
+        (self.lines(i64::MAX), self.history.finish().compared_keys)
     }
 }

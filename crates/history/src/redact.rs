@@ -1,6 +1,6 @@
 //! Writes requests without their secrets, such that they have the same history.
 //!
-//! Commands, keys, options, TTLs and scores that are times stay. Any other word becomes a salted hash that keeps what `classify` asks
+//! Commands, options, TTLs and scores that are times stay, and keys become [`HiddenKeys`]. Any other word becomes a salted hash that keeps what `classify` asks
 //! of it: what it equals, which token it contains or resembles, whether it is short or long, and whether it is
 //! a number, a time, a plain word or a document. Of a deadline that a client stores, it keeps the time, and of
 //! a token with a label, the label.
@@ -16,7 +16,7 @@ use crate::names::{Token, as_digest, core, digest_of, process_and_thread};
 use crate::request::{Command, Request, number};
 use crate::stated_time::{Lifetime, Timestamp};
 use crate::verb::Verb;
-use crate::{Map, fingerprint};
+use crate::{HiddenKeys, Map, Note, fingerprint};
 
 const TTL_OPTIONS: [&str; 4] = ["PX", "EX", "PXAT", "EXAT"];
 const OTHER_OPTIONS: [&str; 14] = [
@@ -33,7 +33,7 @@ const MAX_REMEMBERED: usize = 100_000;
 
 /// Writes the requests of all nodes of one capture.
 pub struct Redactor {
-    salt: u128,
+    hidden_keys: HiddenKeys,
     keeps_values: bool,
     /// Fingerprints of words that were a TTL. They also stay as the arguments of scripts.
     ttls: Map<u64, ()>,
@@ -52,10 +52,10 @@ pub struct Redactor {
 }
 
 impl Redactor {
-    /// `salt` must be random and secret. With `keeps_values`, only passwords are removed.
-    pub fn new(salt: u128, keeps_values: bool) -> Redactor {
+    /// Values get the salt of the `hidden_keys`. With `keeps_values`, only passwords are removed.
+    pub fn new(hidden_keys: HiddenKeys, keeps_values: bool) -> Redactor {
         Redactor {
-            salt,
+            hidden_keys,
             keeps_values,
             ttls: Map::default(),
             tokens: Map::default(),
@@ -69,6 +69,12 @@ impl Redactor {
 
     /// The lines of a request, one for each command.
     pub fn write(&mut self, request: &Request) -> String {
+        if let Some(mut note) = Note::of(request) {
+            if let Note::Found { key, .. } = &mut note {
+                *key = self.key(key);
+            }
+            return write(&note.request(request.at), |_, _, word| word.to_vec());
+        }
         let commands: Vec<_> = request.commands().collect();
         let mut keys = Vec::new();
         for &command in commands.iter().filter(|it| !is_any(it.word(0), &WITH_PASSWORDS)) {
@@ -80,15 +86,22 @@ impl Redactor {
         write(request, |index, position, word| {
             let Some(&command) = commands.get(index) else { return self.hash(word) };
             if position > 0 && is_any(command.word(0), &WITH_PASSWORDS) {
-                if is_migrated_key(command, position) { word } else { b"(redacted)" }.to_vec()
+                if is_migrated_key(command, position) {
+                    self.key(word)
+                } else {
+                    b"(redacted)".to_vec()
+                }
             } else if self.keeps_values
                 || is_syntax(command, position)
                 || sorted_set::is_syntax_or_time(command, position, request.at)
                 || index == 0 && Some(word) == ttl
+            {
+                word.to_vec()
+            } else if is_always_key(command, position)
                 || keys.binary_search(&word).is_ok()
                 || command.verb.is_script() && self.keys.contains_key(&fingerprint(word))
             {
-                word.to_vec()
+                self.key(word)
             } else if matches!(
                 (command.verb, position),
                 (Verb::Eval | Verb::EvalRo, 1) | (Verb::Script, 2)
@@ -105,6 +118,10 @@ impl Redactor {
                 self.hash(word)
             }
         })
+    }
+
+    fn key(&self, key: &[u8]) -> Vec<u8> {
+        if self.keeps_values { key.to_vec() } else { self.hidden_keys.saved_name(key) }
     }
 
     /// What must be written of a request that concerns no lock: a `SCRIPT LOAD` if it has the text of a new
@@ -236,9 +253,7 @@ impl Redactor {
     }
 
     fn digest(&self, word: &[u8]) -> sha1_smol::Digest {
-        let mut sha = sha1_smol::Sha1::from(self.salt.to_le_bytes());
-        sha.update(word);
-        sha.digest()
+        self.hidden_keys.digest(word)
     }
 
     fn hash_whole(&self, word: &[u8]) -> Vec<u8> {
@@ -296,16 +311,24 @@ fn is_ttl(command: Command<'_>, position: usize) -> bool {
     is_its_place && number(command.word(position)).is_some()
 }
 
-/// Whether a word is a name, a count or a TTL, or the first key of a script. Later keys may be tokens.
+/// Whether a word is a name, a count or a TTL.
 fn is_syntax(command: Command<'_>, position: usize) -> bool {
     use Verb::*;
     match (command.verb, position) {
         (_, 0)
-        | (Watch | SwapDb | FlushAll | FlushDb, _)
+        | (SwapDb | FlushAll | FlushDb, _)
         | (EvalSha | EvalShaRo | Fcall | FcallRo | Script | MSetEx, 1) => true,
         (verb, 2) if verb.is_script() => true,
-        (verb, 3) if verb.is_script() => command.count(2) > 0,
         _ => is_ttl(command, position),
+    }
+}
+
+/// Whether a word is a key although no access names it. Of a script's keys, only the first is: the others may be tokens.
+fn is_always_key(command: Command<'_>, position: usize) -> bool {
+    match (command.verb, position) {
+        (Verb::Watch, 1..) | (Verb::ZRemRangeByScore, 1) => true,
+        (verb, 3) if verb.is_script() => command.count(2) > 0,
+        _ => false,
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Keys and addresses are the users' text, with any control characters.
 
+use std::collections::BTreeSet;
+
 use crate::cause::{Cause, Clue, Severity};
 pub use crate::doubt::{Assumption, BlindSpot, Reason, Unexplained};
 use crate::lateness::Lateness;
@@ -28,6 +30,9 @@ pub struct Report {
     pub unexplained: Vec<Unexplained>,
     /// Patterns of keys that were created with `NX` but do not count as locks, and how often.
     pub other_keys: Vec<(String, u64)>,
+    /// Up to 100,000 keys whose token a command has compared, if
+    /// [`Options::lists_compared_keys`](crate::Options::lists_compared_keys) asks for them.
+    pub compared_keys: BTreeSet<Vec<u8>>,
     /// Leases of locks that were forgotten while still held, for lack of memory.
     pub forgotten: u64,
     /// One for each log.

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::caveats::{NO_TRACE, POSSIBLE_LOCK};
+use crate::hidden_keys::{masked, whole_namespace};
 use crate::monitor::Reading;
 use crate::names::{pattern, text};
 use crate::shadow::state::MIN_STUCK;
@@ -32,7 +33,7 @@ pub struct SummaryOptions<'a> {
     pub allowed: &'a [Cause],
     /// The patterns with which the user has selected keys.
     pub patterns: &'a [String],
-    /// Whether tokens are shown instead of their hashes.
+    /// Whether tokens are shown instead of their hashes, and the keys that may be no locks in full.
     pub shows_tokens: bool,
     /// Makes a key, a command or the name of a log safe to show.
     pub escape: fn(&str) -> String,
@@ -109,6 +110,12 @@ impl<'a> Summary<'a> {
         let input = CaveatInput {
             report,
             keys: &self.keys,
+            possible_keys: report
+                .possible_findings
+                .iter()
+                .map(|it| self.possible_key(it))
+                .collect(),
+            other_keys: self.other_keys(),
             patterns,
             counts,
             layout,
@@ -132,9 +139,30 @@ impl<'a> Summary<'a> {
         let mut seen = BTreeSet::new();
         let has_several = findings.iter().any(|finding| finding.key != findings[0].key);
         let keys = findings.iter().map(|finding| {
-            if has_several { text(&pattern(finding.key.as_bytes())) } else { finding.key.clone() }
+            let key = self.possible_key(finding);
+            if has_several { text(&pattern(key.as_bytes())) } else { key }
         });
         keys.filter(|key| seen.insert(key.clone())).collect()
+    }
+
+    /// The key of a possible finding. It may be that of a session, so its letters are hidden behind `?`.
+    pub fn possible_key(&self, finding: &Finding) -> String {
+        if self.options.shows_tokens { finding.key.clone() } else { masked(&finding.key) }
+    }
+
+    /// [`Report::other_keys`](crate::Report::other_keys), of which only the namespaces are shown.
+    pub fn other_keys(&self) -> Vec<(String, u64)> {
+        let patterns = &self.reading.report.other_keys;
+        if self.options.shows_tokens {
+            return patterns.clone();
+        }
+        let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+        for (pattern, count) in patterns {
+            *counts.entry(text(&whole_namespace(pattern.as_bytes()))).or_default() += count;
+        }
+        let mut namespaces = Vec::from_iter(counts);
+        namespaces.sort_by_key(|(_, count)| Reverse(*count));
+        namespaces
     }
 
     /// A key on one line, with its database unless that is 0.

@@ -11,10 +11,11 @@ use crate::report::{
     Unexplained,
 };
 use crate::shadow::state::{Certainty, Key};
-use crate::{Lateness, Map, NEVER, Spread, fingerprint};
+use crate::{Lateness, Map, NEVER, Options, Spread, fingerprint};
 
 /// So many keys have an entry of their own, and as many patterns.
 const MAX_ROWS: usize = 2_000;
+const MAX_COMPARED_KEYS: usize = 100_000;
 const MAX_EXAMPLES: usize = 3;
 /// The entry for all that is left.
 const REST: &[u8] = b"*";
@@ -33,6 +34,8 @@ pub(crate) struct Tally {
     /// Those whose findings depend on what the replies of scripts mean.
     guessed_rows: BTreeSet<usize>,
     other_keys: BTreeMap<Vec<u8>, u64>,
+    /// `None` if they are not wanted.
+    compared_keys: Option<BTreeSet<Vec<u8>>>,
     /// Without and with incidents.
     leases: [Vec<LeaseSummary>; 2],
     max_leases: usize,
@@ -41,8 +44,15 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    pub(crate) fn new(max_leases: usize) -> Tally {
-        Tally { max_leases, ..Tally::default() }
+    pub(crate) fn new(options: &Options) -> Tally {
+        let compared_keys = options.lists_compared_keys.then(BTreeSet::new);
+        Tally { max_leases: options.leases, compared_keys, ..Tally::default() }
+    }
+
+    pub(crate) fn compared_key(&mut self, key: &Key) {
+        if let Some(keys) = self.compared_keys.as_mut().filter(|it| it.len() < MAX_COMPARED_KEYS) {
+            keys.insert(key.name.to_vec());
+        }
     }
 
     pub(crate) fn row(&mut self, key: &mut Key) -> usize {
@@ -226,6 +236,7 @@ impl Tally {
                 .into_iter()
                 .map(|(pattern, count)| (text(&pattern), count))
                 .collect(),
+            compared_keys: self.compared_keys.unwrap_or_default(),
             forgotten: self.forgotten,
             nodes,
         };

@@ -1,7 +1,7 @@
 //! The logs of one run, in all forms.
 
 use leasehold_history::monitor::write;
-use leasehold_history::{Recorder, Reply, Request};
+use leasehold_history::{HiddenKeys, Recorder, Reply, Request};
 use leasehold_program_tester::{Micros, Traffic};
 
 use super::commands::{Command, lines};
@@ -69,7 +69,8 @@ fn recording(commands: &[&Command], traffic: &Traffic) -> String {
     let mut recorder = Recorder::new(SALT, Vec::new());
     recorder.start(traffic.epoch);
     requests(commands, traffic).into_iter().for_each(|request| recorder.request(request));
-    Recorder::header() + &recorder.finish(traffic.until)
+    let (lines, locks) = recorder.finish(traffic.until);
+    Recorder::header() + &HiddenKeys::new(SALT, &[]).readable(locks).revealed(&lines)
 }
 
 /// In the order of their replies.

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use leasehold_history::monitor::{Layout, Reading};
-use leasehold_history::{History, Options};
+use leasehold_history::{HiddenKeys, History, Options};
 
 use crate::control::Control;
 use crate::deployment::Deployment;
@@ -15,6 +15,7 @@ use crate::queue::Queue;
 use crate::recorder::Recorder;
 use crate::roster::Roster;
 use crate::save::Saver;
+use crate::saved_logs;
 use crate::server::Server;
 use crate::watcher::{Coverage, Shared, watch};
 
@@ -61,11 +62,14 @@ pub fn capture(
     let names: Vec<String> = servers.iter().map(|server| server.name.clone()).collect();
     let named_keys =
         Vec::from_iter(options.keys.iter().filter(|key| !key.contains(['*', '?'])).cloned());
-    let mut history = History::new(servers.len(), options);
+    let hidden_keys = HiddenKeys::new(saved_logs::salt(), &options.keys);
+    let lists_compared_keys = save.is_some() && !saves_values;
+    let mut history = History::new(servers.len(), Options { lists_compared_keys, ..options });
     for (node, server) in servers.iter().enumerate() {
         history.set_clock_offset(node, server.sample.clock_offset(&servers[0].sample));
     }
-    let saver = save.map(|folder| Saver::create(folder, &names, saves_values, wording.printable));
+    let saver = save
+        .map(|folder| Saver::create(folder, &names, hidden_keys, saves_values, wording.printable));
     let is_one_deployment = cluster.is_some() || (servers.len(), sentinels.len()) == (1, 1);
     let mut recorder = Recorder::new(history, servers.len(), is_one_deployment, saver.transpose()?);
     let control = Control::start(duration).map_err(Error::Signals)?;
@@ -100,7 +104,7 @@ pub fn capture(
     caveats.extend(roster.caveats());
     caveats.extend(coverage.iter().zip(&names).flat_map(|(it, name)| it.caveats(name)));
     let names = saver.as_ref().map_or(names, Saver::file_names);
-    let saved = saver.map_or(Ok(()), |saver| saver.finish(&caveats));
+    let saved = saver.map_or(Ok(()), |saver| saver.finish(&caveats, &report));
     Ok(Captured {
         reading: Reading { report, counts, names, warnings: caveats, layout: Layout::default() },
         saved,

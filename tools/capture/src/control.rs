@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use humantime::format_duration;
+use leasehold_libc::signal_set::hang_up;
 use signal_hook::consts::{SIGINT, SIGSTOP, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU};
 use signal_hook::flag;
 
@@ -41,6 +42,10 @@ impl Control {
                 128 + signal,
                 Arc::clone(&control.is_interrupted),
             )?;
+            flag::register(signal, Arc::clone(&control.is_interrupted))?;
+        }
+        // A terminal and its shell both send a hang-up, so a second one must not hurry.
+        if let Some(signal) = hang_up() {
             flag::register(signal, Arc::clone(&control.is_interrupted))?;
         }
         for signal in [SIGTSTP, SIGTTIN, SIGTTOU] {

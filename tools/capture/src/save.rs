@@ -5,7 +5,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use leasehold_history::monitor::eviction_line;
-use leasehold_history::{Event, Note, Redactor, Request, SAVED_CAVEAT, monitor};
+use leasehold_history::{Event, HiddenKeys, Note, Redactor, Report, Request, SAVED_CAVEAT};
 
 use crate::error::Error;
 use crate::saved_logs;
@@ -16,6 +16,7 @@ pub(crate) struct Saver {
     first_nodes: usize,
     keeps_values: bool,
     printable: fn(&str) -> String,
+    hidden_keys: HiddenKeys,
     redactor: Redactor,
     logs: Vec<Log>,
 }
@@ -31,6 +32,7 @@ impl Saver {
     pub(crate) fn create(
         folder: &Path,
         names: &[String],
+        hidden_keys: HiddenKeys,
         keeps_values: bool,
         printable: fn(&str) -> String,
     ) -> Result<Saver, Error> {
@@ -39,7 +41,8 @@ impl Saver {
             first_nodes: names.len(),
             keeps_values,
             printable,
-            redactor: Redactor::new(saved_logs::salt(), keeps_values),
+            redactor: Redactor::new(hidden_keys.clone(), keeps_values),
+            hidden_keys,
             logs: Vec::new(),
         };
         for name in names {
@@ -58,7 +61,8 @@ impl Saver {
         let path = saved_logs::path(&self.folder, self.logs.len(), self.first_nodes);
         let mut log =
             Log { file: saved_logs::create_private(&path).map(BufWriter::new), path, lines: 0 };
-        let values = if self.keeps_values { "as they are" } else { "hashed" };
+        let values =
+            if self.keeps_values { "as they are" } else { "hashed, and keys that may be private" };
         let title = format!("leasehold 1: lock traffic of {name}, with values {values}");
         log.write(&format!("# {}\n", (self.printable)(&title)));
         self.logs.push(log);
@@ -74,9 +78,7 @@ impl Saver {
 
     pub(crate) fn request(&mut self, node: usize, request: &Request, concerns_lock: bool) {
         let log = &mut self.logs[node];
-        if Note::of(request).is_some() {
-            log.write(&monitor::write(request, |_, _, word| word.to_vec()));
-        } else if concerns_lock {
+        if concerns_lock || Note::of(request).is_some() {
             log.write(&self.redactor.write(request));
         } else if let Some(load) = self.redactor.new_script(request) {
             log.write(&self.redactor.write(&load));
@@ -92,14 +94,16 @@ impl Saver {
         }
     }
 
-    /// Ends each log with the caveats of the capture.
-    pub(crate) fn finish(self, caveats: &[String]) -> Result<(), Error> {
+    /// Ends each log with the caveats of the capture, and gives its locks their names back.
+    pub(crate) fn finish(self, caveats: &[String], report: &Report) -> Result<(), Error> {
+        let readable = self.hidden_keys.readable(&report.compared_keys);
         self.logs.into_iter().try_for_each(|mut log| {
             caveats.iter().for_each(|caveat| {
                 log.write(&format!("{SAVED_CAVEAT}{}\n", (self.printable)(caveat)))
             });
             log.file
                 .and_then(|mut file| file.flush())
+                .and_then(|()| saved_logs::reveal(&log.path, &readable))
                 .map_err(|error| Error::Write { path: log.path, error })
         })
     }

@@ -35,6 +35,7 @@ impl Serialize for Document<'_> {
         let findings = report.findings.iter().map(|it| finding(summary, it));
         let possible = report.possible_findings.iter().map(|it| {
             let mut possible = finding(summary, it);
+            possible["key"] = json!(summary.possible_key(it));
             possible["severity"] = json!(Severity::Warning);
             possible
         });
@@ -42,10 +43,9 @@ impl Serialize for Document<'_> {
         let unclassified = report.unclassified().map(|each| command(summary, each, each.label()));
         let unexplained =
             report.unexplained.iter().map(|each| command(summary, each, each.command.clone()));
-        let other_keys = report
-            .other_keys
-            .iter()
-            .map(|(pattern, count)| json!({ "pattern": pattern, "count": count }));
+        let other_keys = summary.other_keys();
+        let other_keys =
+            other_keys.iter().map(|(pattern, count)| json!({ "pattern": pattern, "count": count }));
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("version", &VERSION)?;
         map.serialize_entry("verdict", verdict)?;

@@ -60,7 +60,8 @@ pub(crate) struct DiagnoseArgs {
             .try_map(|name| name.parse::<Library>()))]
     #[arg(help_heading = OUTPUT)]
     library: Option<Library>,
-    /// Show tokens instead of their hashes; whoever has a token can release its lock
+    /// Show tokens instead of their hashes, and the whole names of keys that may be no locks. Whoever
+    /// has a token can release its lock, and the key of a session is its cookie
     #[arg(long, help_heading = OUTPUT)]
     show_tokens: bool,
     /// Print JSON instead of text

@@ -132,11 +132,9 @@ pub(crate) fn run(args: &ProxyArgs) -> Result<ExitStatus, Failure> {
         saved: None,
     };
     let mut servers: Vec<ServerResult> = proxies.into_iter().zip(names).map(stop).collect();
-    let mut first_failure = None;
-    for (server, log) in servers.iter_mut().zip(logs) {
-        let (saved, failure) = log.finish();
+    let (saved, first_failure) = save::finish(logs);
+    for (server, saved) in servers.iter_mut().zip(saved) {
         server.saved = Some(saved);
-        first_failure = first_failure.or(failure);
     }
     report(args, servers).print(args.json)?;
     first_failure.map_or(Ok(ExitStatus::Success), Err)

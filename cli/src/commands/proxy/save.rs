@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use leasehold_capture::saved_logs::{self, create_private};
-use leasehold_history::Recorder;
+use leasehold_history::{HiddenKeys, Recorder};
 use leasehold_test_servers::proxy::{Recorded, Recording, Trouble};
 use leasehold_world::counted;
 use serde::Serialize;
@@ -14,6 +14,7 @@ use crate::exit::{Failure, print_warning};
 /// The recording of one server.
 pub(super) struct Log {
     path: PathBuf,
+    salt: u128,
     pub(super) recording: Recording,
 }
 
@@ -47,24 +48,36 @@ pub(super) fn start(folder: &Path, servers: usize, keys: &[String]) -> Result<Ve
             });
         };
         let recording = Recording::start(Recorder::new(salt, keys.to_vec()), file, report)?;
-        Ok(Log { path, recording })
+        Ok(Log { path, salt, recording })
     };
     (0..servers).map(start).collect()
 }
 
-impl Log {
-    /// Writes the rest. Also returns the failure with which the command ends, if there is one.
-    pub(super) fn finish(self) -> (Saved, Option<Failure>) {
-        let Recorded { dropped, has_unreadable, written, .. } = self.recording.finish();
-        let saved = Saved {
-            file: self.path.display().to_string(),
+/// Writes the rest of each log, and gives the locks their names back. Also returns the failure with which the command
+/// ends, if there is one.
+pub(super) fn finish(logs: Vec<Log>) -> (Vec<Saved>, Option<Failure>) {
+    let hidden_keys = HiddenKeys::new(logs.first().map_or(0, |log| log.salt), &[]);
+    let logs = Vec::from_iter(logs.into_iter().map(|log| (log.path, log.recording.finish())));
+    // A key must have one name in all logs, even if only one server has seen its token compared.
+    let locks = logs.iter().flat_map(|(_, recorded)| recorded.written.iter().flatten());
+    let readable = hidden_keys.readable(locks);
+    let mut saved = Vec::new();
+    let mut first_failure = None;
+    for (path, Recorded { dropped, has_unreadable, written, .. }) in logs {
+        let revealed = saved_logs::reveal(&path, &readable);
+        let error = written.and(revealed).err();
+        saved.push(Saved {
+            file: path.display().to_string(),
             dropped,
             unreadable: has_unreadable,
-            error: written.as_ref().err().map(ToString::to_string),
-        };
-        (saved, written.err().map(|error| Failure::Write { path: self.path, error }))
+            error: error.as_ref().map(ToString::to_string),
+        });
+        first_failure = first_failure.or(error.map(|error| Failure::Write { path, error }));
     }
+    (saved, first_failure)
+}
 
+impl Log {
     /// Removes the log of a proxy that could not start, so that the same command can be tried again.
     pub(super) fn discard(self) {
         drop(self.recording.finish());

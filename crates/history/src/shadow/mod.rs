@@ -103,6 +103,8 @@ pub struct Options {
     pub starts_empty: bool,
     /// See [`Report::leases`](crate::Report::leases).
     pub leases: usize,
+    /// Whether to list the [`Report::compared_keys`](crate::Report::compared_keys).
+    pub lists_compared_keys: bool,
 }
 
 /// What happens to a node between its commands.
@@ -165,7 +167,7 @@ impl History {
             first_fields: Map::default(),
             filter: options.keys.iter().map(|pattern| WildMatch::new(pattern)).collect(),
             assume_locks: options.assume_locks,
-            tally: Tally::new(options.leases),
+            tally: Tally::new(&options),
             questions: Vec::new(),
             data: DataKeys::default(),
             readings: Readings::default(),

@@ -98,6 +98,8 @@ impl History {
             return;
         };
         let clue = Clue::OtherKey(text(&key.name), key.database);
+        let wrong_key = lease.key;
+        self.keys[wrong_key].signs.is_compared = true;
         self.leases.all[misdirected].at_mut(command.mark).problems_mut().is_misdirected = true;
         let meant = &mut self.leases.all[id];
         meant.at_mut(command.mark).note_near_miss(command, clue);

@@ -118,6 +118,9 @@ impl History {
         let key = &mut self.keys[key_id];
         key.leases -= 1;
         if key.leases == 0 {
+            if key.signs.is_compared {
+                self.tally.compared_key(key);
+            }
             self.tally.unexplained_of(key);
             self.key_ids.remove(&key.fingerprint);
             self.keys.remove(key_id);

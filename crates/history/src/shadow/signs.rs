@@ -4,7 +4,9 @@ use super::History;
 use super::slot::KeyView;
 use super::state::{Key, LeaseId, Leases};
 use crate::classify::{Claim, MIN_UNIQUE_TOKEN, Outcome};
-use crate::names::{has_word, looks_random, pattern, says_lock};
+use crate::names::{
+    CODE_WORDS, LINK_WORDS, WEAK_CODE_WORDS, has_word, looks_random, pattern, says_lock,
+};
 use crate::request::number;
 use crate::{Cause, Incident, Severity, fingerprint};
 
@@ -15,32 +17,13 @@ const MAX_LEASE: i64 = 300_000_000;
 const MANY_TOKENS: u32 = 5;
 const MAX_PATTERNS: usize = 100_000;
 
-/// A key with such a word may be a one-time code, which is compared and deleted just as a lock is.
-const CODE_WORDS: [&str; 7] = ["otp", "totp", "mfa", "captcha", "csrf", "passcode", "magic"];
-/// A key with one of these words may be a one-time code too, but only if its value is short enough to be typed.
-const WEAK_CODE_WORDS: [&str; 11] = [
-    "code",
-    "codes",
-    "pin",
-    "sms",
-    "fa",
-    "verify",
-    "verification",
-    "confirm",
-    "reset",
-    "login",
-    "auth",
-];
-
-/// A key with a word of each list, such as `verify:email`, holds the token of a link.
-const LINK_WORDS: [[&str; 4]; 2] =
-    [["verify", "verification", "confirm", "reset"], ["email", "password", "link", "token"]];
-
 /// What speaks for and against a key being a lock.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Signs {
     /// Whether a [`Sign`] has shown the key to be a lock. Only [`Key::note_sign`] sets this.
     is_proved: bool,
+    /// Whether such a sign was a command that compares its token. A saved log then shows its name.
+    pub(super) is_compared: bool,
     /// Whether the user has named the key as a lock.
     pub(crate) is_chosen: bool,
     /// Reads like those of a cache: neither after a denial nor before a deletion.
@@ -138,11 +121,33 @@ pub(super) enum Sign<'a> {
     DeletedByRival,
 }
 
+impl Sign<'_> {
+    fn compares_token(self) -> bool {
+        use Sign::*;
+        matches!(
+            self,
+            TokenPresented(_)
+                | HoldersToken
+                | NearMiss
+                | EmptyToken(_)
+                | OtherTokenFromHolder
+                | ReleasedAfterRetry
+                | AskedForToken
+                | AskedForLostToken
+                | StoredUnchecked
+        )
+    }
+}
+
 impl Key {
     /// Marks the key as a lock for good if this sign, which was seen at a node, suffices.
     #[inline]
     pub(super) fn note_sign(&mut self, sign: Sign<'_>, node: u8, leases: &Leases) {
-        self.signs.is_proved = self.signs.is_proved || self.is_proved_by(sign, node, leases);
+        let is_news = !self.signs.is_proved || !self.signs.is_compared && sign.compares_token();
+        if is_news && self.is_proved_by(sign, node, leases) {
+            self.signs.is_proved = true;
+            self.signs.is_compared |= sign.compares_token();
+        }
     }
 
     /// Whether one sign suffices to call the key a lock. What only locks do suffices alone, such as presenting a stored

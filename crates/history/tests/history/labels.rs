@@ -1,7 +1,7 @@
 //! Values of the `leasehold` library with a label behind the token.
 
 use leasehold::Ticket;
-use leasehold_history::{Options, Redactor, Report, Token};
+use leasehold_history::{Options, Report, Token};
 
 use crate::redacted::redact;
 use crate::{HEALTHY, found, log, read};
@@ -50,7 +50,7 @@ fn a_label_changes_no_finding_and_outlasts_the_hashing_of_tokens() {
         let expected = summary(&read(&logs(""), options()));
         for name in ["w", "web-3:4711", "a-host-name-that-is-longer-than-the-token pid 7"] {
             let plain = logs(&format!("{MARKER}{name}"));
-            let hashed = redact(&plain, Redactor::new(1, false), true);
+            let hashed = redact(&plain, 1, false, true);
             assert!(!hashed[0].contains("secret"), "{}", hashed[0]);
             for logs in [&plain[..], &hashed] {
                 let report = read(logs, options());

@@ -79,7 +79,7 @@ fn report(steps: &str) -> Report {
     let logs = [log(steps)];
     let report = read(&logs, Options { leases: 100, ..Options::default() });
     // Whatever the analysis asks of a word, its hash must keep.
-    let hashed = redacted::redact(&logs, leasehold_history::Redactor::new(1, false), false);
+    let hashed = redacted::redact(&logs, 1, false, false);
     assert_eq!(found(&read(&hashed, Options::default())), found(&report), "{}", hashed[0]);
     report
 }

@@ -1,7 +1,7 @@
 //! Logs of a live capture: with notes, only the lock traffic, and no secrets.
 
 use leasehold_history::monitor::{Item, Parser, eviction_line, write};
-use leasehold_history::{Cause, Event, History, Note, Options, Redactor};
+use leasehold_history::{Cause, Event, HiddenKeys, History, Note, Options, Redactor};
 
 use crate::{HEALTHY, found, log, read};
 
@@ -10,7 +10,16 @@ fn note(note: Note, at: i64) -> String {
 }
 
 /// Redacts logs. With `filters`, a note takes the place of each request that concerns no lock.
-pub(crate) fn redact(logs: &[String], mut redactor: Redactor, filters: bool) -> Vec<String> {
+pub(crate) fn redact(
+    logs: &[String],
+    salt: u128,
+    keeps_values: bool,
+    filters: bool,
+) -> Vec<String> {
+    let hidden_keys = HiddenKeys::new(salt, &[]);
+    let mut redactor = Redactor::new(hidden_keys.clone(), keeps_values);
+    let options = Options { lists_compared_keys: true, ..Options::default() };
+    let readable = hidden_keys.readable(read(logs, options).compared_keys);
     let redact = |log: &String| {
         let mut history = History::new(1, Options::default());
         let mut text = String::new();
@@ -28,7 +37,7 @@ pub(crate) fn redact(logs: &[String], mut redactor: Redactor, filters: bool) -> 
         let mut parser = Parser::default();
         log.lines().for_each(|line| parser.line(line.as_bytes(), &mut add));
         parser.end(&mut add);
-        text
+        readable.revealed(&text)
     };
     logs.iter().map(redact).collect()
 }
@@ -47,7 +56,7 @@ fn findings_stay_and_secrets_go() {
     ];
     for steps in cases {
         let logs = [log(&format!("{HEALTHY}; 30 c SET secret secret; {steps}"))];
-        let redacted = redact(&logs, Redactor::new(1, false), true);
+        let redacted = redact(&logs, 1, false, true);
         let expected = found(&read(&logs, Options::default()));
         assert!(!expected.is_empty(), "{steps}");
         assert_eq!(found(&read(&redacted, Options::default())), expected, "{}", redacted[0]);
@@ -56,14 +65,14 @@ fn findings_stay_and_secrets_go() {
             "{}",
             redacted[0]
         );
-        assert_ne!(redact(&logs, Redactor::new(2, false), true), redacted);
+        assert_ne!(redact(&logs, 2, false, true), redacted);
     }
 }
 
 #[test]
 fn passwords_go_even_if_values_stay() {
     let steps = "0 a lock; 1 a auth secret; 2 a HELLO 3 AUTH u secret; 3 a MIGRATE h 1  0 9 AUTH2 keys secret KEYS moved";
-    let text = redact(&[log(steps)], Redactor::new(1, true), false).concat();
+    let text = redact(&[log(steps)], 1, true, false).concat();
     assert!(
         text.contains("token-of-a") && text.contains("moved") && !text.contains("secret"),
         "{text}"
@@ -81,4 +90,56 @@ fn notes_replace_the_guess_that_a_server_has_stalled() {
     assert_eq!(cause(note(Note::Watching, start)), Cause::ExpiredNobodyHolds);
     let stall = Note::Stalled { from: start + 50_000, until: start + 3_000_000 };
     assert_eq!(cause(note(stall, start)), Cause::ServerStalled);
+}
+
+#[test]
+fn only_a_key_whose_token_is_compared_stays_readable() {
+    let private = [
+        (":1:django.contrib.sessions.cachex7k2secret", "\":"),
+        ("throttle:login:secret@example.org", "\"throttle:"),
+        ("secret@example.org:throttle", "\""),
+        ("x7k2secret:session", "\""),
+        ("secret", "\""),
+        ("otp:secret@example.org", "\"otp:"),
+    ];
+    for (key, start) in private {
+        let uses = [
+            "SET KEY 1 NX EX 60",
+            "WATCH other KEY",
+            "GET KEY",
+            "EVALSHA x 1 KEY | GET KEY | EXPIRE KEY 9",
+            "EVALSHA y 0 KEY",
+            "MIGRATE host 1 KEY 0 9",
+            "ZREMRANGEBYSCORE KEY 0 1",
+            "RENAME other KEY",
+            "DEL KEY",
+        ];
+        let steps = uses.map(|step| format!("30 c {}", step.replace("KEY", key))).join("; ");
+        let found = Note::Found { database: 0, key: key.into(), ttl_ms: 5 };
+        let logs = [log(&format!("{HEALTHY}; {steps}")) + &note(found, 1_700_000_001_000_000)];
+        let text = redact(&logs, 1, false, false).concat();
+        assert!(!text.contains("secret") && text.contains("\"SET\" \"k\""), "{text}");
+        let name = String::from_utf8(HiddenKeys::new(1, &[]).saved_name(key.as_bytes())).unwrap();
+        assert!(format!("\"{name}").starts_with(start), "{name}");
+        assert_eq!(text.matches(&name).count(), logs[0].matches(key).count(), "{text}");
+    }
+}
+
+#[test]
+fn a_one_time_code_keeps_its_key_hidden_although_it_is_compared() {
+    let steps = "30 c SET otp:secret 482913 NX EX 60; 40 c EVALSHA x 1 otp:secret 482913 | GET otp:secret | DEL otp:secret";
+    let logs = redact(&[log(steps)], 1, false, true);
+    assert!(!logs[0].contains("secret"), "{}", logs[0]);
+    assert!(read(&logs, Options::default()).keys.is_empty(), "{}", logs[0]);
+}
+
+#[test]
+fn a_key_like_a_lock_is_still_judged_as_one_without_its_numbers() {
+    let steps = "0 a SET order:17 $ NX PX 1000; 10 a DELEX order:17 IFEQ $; 20 b SET order:4711 $ NX PX 1000";
+    let logs = redact(&[log(steps)], 1, false, true);
+    let keys = Vec::from_iter(read(&logs, Options::default()).keys.into_iter().map(|it| it.key));
+    assert!(
+        matches!(&keys[..], [lock, like] if lock == "order:17" && like.starts_with("order:hash")),
+        "{keys:?}"
+    );
 }

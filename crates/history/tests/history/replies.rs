@@ -2,7 +2,7 @@
 
 use leasehold_history::Cause::{self, *};
 use leasehold_history::monitor::{Item, Parser};
-use leasehold_history::{Options, Reason, Recorder, Reply, Report, Request};
+use leasehold_history::{HiddenKeys, Options, Reason, Recorder, Reply, Report, Request};
 
 use crate::{expect, found, log, read, report};
 
@@ -22,7 +22,8 @@ fn exchange(times: (i64, i64), client: &str, words: &[&str], reply: Reply) -> Re
 fn record(requests: impl IntoIterator<Item = Request>) -> (String, Report) {
     let mut recorder = Recorder::new(7, Vec::new());
     requests.into_iter().for_each(|request| recorder.request(request));
-    let text = Recorder::header() + &recorder.finish(START + 5_000_000);
+    let (lines, locks) = recorder.finish(START + 5_000_000);
+    let text = Recorder::header() + &HiddenKeys::new(7, &[]).readable(locks).revealed(&lines);
     let report = read(std::slice::from_ref(&text), Options::default());
     (text, report)
 }

@@ -179,6 +179,8 @@ fn a_release_after_a_denial_is_a_warning_unless_a_retry_loop_sends_it() {
         let input = CaveatInput {
             report: &report,
             keys: &[&report.keys[0]],
+            possible_keys: Vec::new(),
+            other_keys: Vec::new(),
             patterns: &[],
             counts: &[],
             layout: &Layout::default(),

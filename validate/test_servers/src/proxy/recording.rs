@@ -1,5 +1,6 @@
 //! The thread that writes the lock traffic of a proxy to a file.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, mpsc};
@@ -25,7 +26,7 @@ pub struct Recording {
     pub(super) queue: Arc<Queue>,
     /// Dropping it ends the thread.
     stop: mpsc::Sender<()>,
-    written: mpsc::Receiver<io::Result<()>>,
+    written: mpsc::Receiver<io::Result<BTreeSet<Vec<u8>>>>,
 }
 
 /// What a finished [`Recording`] lacks.
@@ -36,8 +37,8 @@ pub struct Recorded {
     pub dropped: u64,
     /// Whether commands were left out because their connection could not be followed.
     pub has_unreadable: bool,
-    /// The error at which the file ends.
-    pub written: io::Result<()>,
+    /// The keys whose token a command has compared, or the error at which the file ends.
+    pub written: io::Result<BTreeSet<Vec<u8>>>,
 }
 
 /// Something that a [`Recording`] reports as soon as it knows, and only once.
@@ -100,7 +101,7 @@ impl Writer {
         mut recorder: Recorder,
         mut file: impl Write,
         report: &impl Fn(Trouble<'_>),
-    ) -> io::Result<()> {
+    ) -> io::Result<BTreeSet<Vec<u8>>> {
         file.write_all(Recorder::header().as_bytes())?;
         recorder.start(self.clock.micros_at_start);
         let mut is_behind = false;
@@ -119,8 +120,9 @@ impl Writer {
                 report(Trouble::Behind);
             }
             if is_last {
-                file.write_all(recorder.finish(started).as_bytes())?;
-                return file.flush();
+                let (lines, compared_keys) = recorder.finish(started);
+                file.write_all(lines.as_bytes())?;
+                return file.flush().map(|()| compared_keys);
             }
             file.write_all(recorder.lines(started - LAG).as_bytes())?;
         }

@@ -23,10 +23,11 @@ pub(super) struct LiveArgs {
     /// How long to capture; Ctrl-C ends it early [default: 1m]
     #[arg(long = "for", value_name = "TIME", value_parser = positive_duration)]
     duration: Option<Duration>,
-    /// Save the lock traffic in this new or empty directory, with hashes for tokens and values
+    /// Save the lock traffic in this new or empty directory, with hashes for tokens, values and the
+    /// keys of other data
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
-    /// Save tokens, values and scripts as they are
+    /// Save keys, tokens, values and scripts as they are
     #[arg(long, requires = "save")]
     save_values: bool,
     /// Also capture a server that is at or near its maxmemory, which may cost it keys
