@@ -7,6 +7,7 @@
 //! A URL with a password in place of a file is refused: it would become the name of a file.
 
 mod arguments;
+mod clients;
 #[cfg(test)]
 #[cfg(servers)]
 mod every_argument;
@@ -281,6 +282,39 @@ mod tests {
         assert_eq!(shown(&["--", "sh", "-c", "TOKEN=hunter22;job"], "hunter22"), "***");
         let work = r"password=(\w+) token=fish$";
         assert_eq!(shown(&["--work", work], work), r"password=(\w+) token=***$");
+    }
+
+    #[test]
+    fn the_passwords_of_database_clients_are_hidden() {
+        for expected in [
+            "mysql -uroot -p*** shop",
+            "/usr/bin/mariadb-dump -h db -P 3306 -p*** shop",
+            "docker exec db mysqladmin -p*** ping",
+            "mongosh --host mysql -u app -p *** shop",
+            "mongoimport -p*** shop",
+            "cqlsh -u app -p ***",
+            "sqlcmd -U sa -P *** -p",
+            "valkey-benchmark -a ***",
+            "sqlplus -S app/***@db @reset.sql",
+        ] {
+            let line = expected.replace("***", "fish");
+            let words = Vec::from_iter(["--"].into_iter().chain(line.split(' ')).map(Cow::from));
+            let secrets = in_arguments(&words);
+            let printed = words[1..].iter().map(|word| mask_argument(word, &secrets));
+            assert_eq!(Vec::from_iter(printed).join(" "), expected);
+            for script in [line.clone(), format!("cd db && sh -c '{line}'")] {
+                let expected = script.replace("fish", "***");
+                assert_eq!(shown(&["--setup", &script], &script), expected);
+                assert_eq!(shown(&["--", "bash", "-lc", &script], &script), expected);
+            }
+        }
+        let quoted = "mysql -p'a b' shop";
+        assert_eq!(shown(&["--setup", quoted], quoted), "mysql -p'***' shop");
+        for script in
+            ["psql -p 5432", "mysql -p shop", "mysql -p$PASS; mkdir -pv a", "mongosh -p -q"]
+        {
+            assert_eq!(shown(&["--setup", script], script), script);
+        }
     }
 
     #[test]

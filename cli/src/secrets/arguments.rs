@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use super::scan::{self, is_in_name, is_secret, place, scheme};
-use super::{Secret, spelled};
+use super::{Secret, clients, spelled};
 
 pub(super) fn in_arguments(arguments: &[Cow<'_, str>]) -> Vec<Secret> {
     let mut secrets = Vec::new();
@@ -61,6 +61,11 @@ pub(super) fn in_arguments(arguments: &[Cow<'_, str>]) -> Vec<Secret> {
         if takes_password && !argument.starts_with("--") {
             secrets.push(Secret::new(&format!("{flag} "), argument, ""));
         }
+    }
+    let command = arguments.iter().skip_while(|argument| *argument != "--");
+    for password in clients::passwords(command.map(|argument| &**argument)) {
+        let gap = if password.is_next_word { " " } else { "" };
+        secrets.push(Secret::new(&format!("{}{gap}", password.before), password.value, ""));
     }
     spelled(&secrets)
 }

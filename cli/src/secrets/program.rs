@@ -1,4 +1,4 @@
-//! The secrets of the program that `test` runs: in its variables, its output and its keys.
+//! The secrets of the program that `test` or `fake` runs: in its variables, its output and its keys.
 //!
 //! Runs are judged by the lines as they were printed, so hiding changes no verdict. A line is masked
 //! when it is quoted, and before it is shortened.

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use super::clients::passwords_in_text;
+
 /// The ends of secret names, without their separators.
 const NAMES: &str = "password passwd passphrase secret token credential credentials dsn authorization \
     cookie connectionstring apikey accesskey accesskeyid privatekey secretkey secretkeybase signingkey \
@@ -105,7 +107,7 @@ pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
 /// The secrets in `text`, as slices of it. `sync:acme@db:5432` is none, because it may be a key.
 pub(super) fn secrets(text: &str) -> Vec<&str> {
     let addresses = words(text).filter(|word| word.contains("://") || is_go_dsn(word));
-    addresses.flat_map(logins).chain(named(text)).collect()
+    addresses.flat_map(logins).chain(named(text)).chain(passwords_in_text(text)).collect()
 }
 
 fn is_go_dsn(word: &str) -> bool {

@@ -46,6 +46,8 @@ mod parsers;
 mod path;
 #[cfg(all(feature = "servers", unix))]
 mod permissions;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod planted_secrets;
 mod premises;
 mod proxy;
 mod real_locks;

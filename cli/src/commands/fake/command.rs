@@ -20,6 +20,7 @@ use super::nodes::{DRAIN, Nodes, Observed};
 use super::verdict::{self, Message};
 use crate::exit::Failure;
 use crate::report::Level;
+use crate::secrets::program::masked_line;
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(2);
@@ -150,10 +151,13 @@ fn describe(end: End, limit: Duration) -> Option<Message> {
 
 async fn last_lines(mut reader: pipe::Receiver) -> Vec<String> {
     let mut bytes = Vec::with_capacity(16 * OUTPUT_BYTES);
+    let mut is_cut = false;
     while let Ok(1..) = reader.read_buf(&mut bytes).await {
+        is_cut |= bytes.len() > OUTPUT_BYTES;
         bytes.drain(..bytes.len().saturating_sub(OUTPUT_BYTES));
     }
     let text = String::from_utf8_lossy(&bytes);
     let earlier = text.lines().count().saturating_sub(OUTPUT_LINES);
-    text.lines().skip(earlier).map(str::to_owned).collect()
+    // Without its start, a line may have a secret that can no longer be recognised.
+    text.lines().skip(earlier.max(is_cut.into())).map(masked_line).collect()
 }

@@ -93,6 +93,7 @@ impl FakeArgs {
 
 /// Runs the command.
 pub(crate) fn run(args: &FakeArgs) -> Result<ExitStatus, Failure> {
+    crate::secrets::program::protect();
     publishing("fake", args.junit.as_deref(), args.json, |cases| {
         let rules = parse_rules(&args.faults)?;
         check_files(&[
