@@ -9,12 +9,14 @@ pub mod former;
 pub mod log;
 mod paste;
 mod plural;
+mod syntax;
 mod table;
 
 use strum::VariantArray;
 
 pub use paste::remedy_for_pasted;
 pub use plural::counted;
+pub use syntax::remedy_for_syntax;
 pub use table::LockFailure;
 
 impl LockFailure {

@@ -64,12 +64,13 @@ impl Caution {
             "ticker_from_request",
             "Your work waits for its renewals, so a slow grant must not delay the first. The verdict \
              assumes that your ticker counts from before the request for the lock. If it starts only \
-             after the grant, make \"wait\" the first step of lifecycle.renewer, and check again.",
+             after the grant, make \"wait\" the first step of renewer in [lifecycle], and check again.",
         ),
         (
             "retries_not_checked",
             "The model has no further tries for an acquisition in two commands, so the verdict is for \
-             one try. Acquire with one command, set acquire = \"set_nx_px\", and check again.",
+             one try. Acquire with one command, set acquire = \"set_nx_px\" in [options], and check \
+             again.",
         ),
     ];
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold_failures::{is_same_name, remedy_for_pasted};
+use leasehold_failures::{is_same_name, remedy_for_syntax};
 use leasehold_protocol::Span;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -104,8 +104,8 @@ pub(super) fn document(text: &str) -> Result<Document<'_>> {
         let field =
             source.split_once('=').map(|(key, _)| key.trim()).filter(|key| is_harmless(key));
         let field = field.map_or(String::new(), |key| format!("{key}: "));
-        let remedy = remedy_for_pasted(source)
-            .unwrap_or("write TOML, with straight quotes around text and durations: ttl = \"8s\"");
+        let remedy =
+            remedy_for_syntax(&problem, source).unwrap_or("write TOML, as `leasehold init` does");
         InvalidFile { line, problem: format!("{field}{problem}; {remedy}") }
     })
 }
@@ -222,7 +222,15 @@ impl<'a> Field<'a> {
         let unknown = table.keys().filter(|key| !known.contains(&key.get_ref().as_ref()));
         let Some(key) = unknown.min_by_key(|key| key.span().start) else { return Ok(()) };
         let home = HOMES.iter().find(|(_, fields)| fields.contains(&key.get_ref().as_ref()));
+        let field = self.get(key.get_ref());
+        let inner = field.fields().and_then(|fields| fields.into_iter().next());
+        let is_table = super::parse::FIELDS.contains(&field.name()) && inner.is_some();
         let remedy = match (known.join(", "), self.path.as_str()) {
+            // Above the first table, `options.tries` would clash with a later line [options].
+            _ if is_table => {
+                let name = inner.as_ref().map_or("", Field::name);
+                format!("write {name} without \"{0}.\", below the line [{0}]", field.name())
+            }
             (known, path) if home.is_some_and(|(table, _)| *table == path) => {
                 format!("only other libraries have it; use {known}")
             }
@@ -238,7 +246,7 @@ impl<'a> Field<'a> {
             (known, _) if known.is_empty() => "this library has none, so remove it".to_owned(),
             (known, _) => format!("use {known}"),
         };
-        Err(self.get(key.get_ref()).error(format!("unknown field; {remedy}")))
+        Err(field.error(format!("unknown field; {remedy}")))
     }
 
     fn read<T>(

@@ -46,7 +46,7 @@ pub fn remedy(
             "In the description: retries = \"none\" in [calls]".to_owned()
         }
         (LockFailure::DeletedByLateCleanup, _, Some(advice)) => {
-            format!("With this library, {advice}. In the description: options.tries = 1")
+            format!("With this library, {advice}. In the description: tries = 1 in [options]")
         }
         _ => match change(property.for_real_clients(), named, scope, trace) {
             Some(change) => change.to_owned(),
@@ -58,7 +58,7 @@ pub fn remedy(
 
 /// Whether a [`remedy`] changes one of the two fields that make `holder_in_between` an error.
 pub(crate) fn ends_holder_in_between(remedy: &str) -> bool {
-    ["work_ends = \"at_expiry\"", "renewal = \"compare\""]
+    ["work_ends = \"at_expiry\" in [lifecycle]", "renewal = \"compare\""]
         .iter()
         .any(|field| remedy.contains(field))
 }
@@ -94,7 +94,8 @@ fn change(
              replicas, or let your storage check fencing tokens."
         }
         _ if has_lost_data && is_ours => {
-            "With this library, set restart_guard = true at all clients."
+            "With this library, turn on the restart guard at all clients. In the description: \
+             restart_guard = true in [options]"
         }
         _ if has_lost_data => {
             "In the description, that turns the fault \"amnesia\" into \"crash\"."
@@ -110,28 +111,29 @@ fn change(
              [lifecycle] and renew_every."
         }
         _ if changes_others && (calls.renews_any_value || calls.releases_any_value) => {
-            "In the description: token = \"unique\", renewal = \"compare\", release = \"compare\""
+            "In the description: token = \"unique\" and renewal = \"compare\" and release = \"compare\" in \
+             [options]"
         }
         _ if changes_others && calls.reads_before_release => {
-            "The key can change between GET and DEL. In the description: release = \"compare\""
+            "The key can change between GET and DEL. In the description: release = \"compare\" in [options]"
         }
         Property::WorkExclusion if is_ours => {
             "Run the work in with_lock, or end it when the guard's lost() returns. In the \
-             description: work_ends = \"at_expiry\""
+             description: work_ends = \"at_expiry\" in [lifecycle]"
         }
         // A file cannot have at_expiry together with work that waits.
         Property::WorkExclusion if is_described_as_waiting => {
             "Waiting for each renewal is not enough, because a slow reply or a pause delays the next \
-             one. In the description: work_ends = \"at_expiry\", and work_during_renewal = \"runs\" in \
-             [calls]"
+             one. In the description: work_ends = \"at_expiry\" in [lifecycle], and \
+             work_during_renewal = \"runs\" in [calls]"
         }
-        Property::WorkExclusion => "In the description: work_ends = \"at_expiry\"",
+        Property::WorkExclusion => "In the description: work_ends = \"at_expiry\" in [lifecycle]",
         Property::Residue if calls.sets_ttl_separately => {
-            "In the description: acquire = \"set_nx_px\""
+            "In the description: acquire = \"set_nx_px\" in [options]"
         }
         Property::NoRevival if calls.cancel_abandons_renewal => {
-            "Also renew only a key that exists. In the description: cancel = \"waits\", renewal = \
-             \"compare\""
+            "Also renew only a key that exists. In the description: cancel = \"waits\" and renewal = \
+             \"compare\" in [options]"
         }
         Property::NoStrayMessage
         | Property::NoRevival
@@ -139,31 +141,34 @@ fn change(
         | Property::NothingReportedAfter
         | Property::RenewerEnds
         | Property::TimelyRecovery
-        | Property::StopEnds => "In the description: stop = [\"cancel\", \"join\", \"release\"]",
+        | Property::StopEnds => {
+            "In the description: stop = [\"cancel\", \"join\", \"release\"] in [lifecycle]"
+        }
         Property::BoundedStop => "In the description, that is command in [timeouts].",
         Property::NoOrphan if !is_ours => {
             "If your library does neither, let other clients keep trying for longer than one TTL."
         }
         Property::Continuity if scope.config.extend() == Extend::TouchOrSet => {
             "Or renew only a key that exists. In the description: turn set_nx_on_extend off, or set \
-             renewal = \"compare\""
+             renewal = \"compare\" in [options]"
         }
         Property::NoZombie if scope.config.extend() == Extend::TouchOrSet => {
-            "In the description: turn set_nx_on_extend off, or set renewal = \"compare\""
+            "In the description: turn set_nx_on_extend off, or set renewal = \"compare\" in [options]"
         }
         Property::NoAbandonedRenewer => {
             "Release a lock that is granted after its caller has left. Wait for that grant, because an \
              earlier release can overtake it. In the description: on_cancel = \"releases\" in [calls]"
         }
         Property::MajoritySuffices if !is_ours => {
-            "In the description: command in [timeouts], or acquire_waits_for and renewal_waits_for = \
-             \"majority\" in [calls]"
+            "In the description: command in [timeouts], or acquire_waits_for = \"majority\" and \
+             renewal_waits_for = \"majority\" in [calls]"
         }
         Property::RenewalsRetried if scope.tasks().on_error.is_some() => {
-            "In the description: on_failure and on_error = \"stop\" or \"continue\""
+            "In the description: on_failure = \"stop\" and on_error = \"stop\" in [lifecycle]; \"continue\" \
+             works too"
         }
         Property::RenewalsRetried if scope.is_custom() => {
-            "In the description: on_failure = \"stop\" or \"continue\""
+            "In the description: on_failure = \"stop\" in [lifecycle]; \"continue\" works too"
         }
         _ => return None,
     };

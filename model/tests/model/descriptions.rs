@@ -406,3 +406,36 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_syntax_error_gets_the_remedy_for_its_own_cause() {
+    for (lines, remedy) in [
+        ("ttl = '9s'", "has this field or table already"),
+        ("options.tries = 1\n[options]", "without the table's name"),
+        (
+            "[options]\noptions.tries = 1",
+            "write tries without \"options.\", below the line [options]",
+        ),
+        ("[options]\nlifecycle.work_ends = 'never'", "below the line [lifecycle]"),
+        ("ttl.seconds = 2", "already has a value"),
+        ("[options", "end the line with ]"),
+        ("[[options]", "end the line with ]]"),
+        ("faults = ['pause'", "end the list with ]"),
+        ("options = { tries = 1", "end the value with }"),
+        ("faults = ['pause' 'crash']", "put a comma"),
+        ("calls.error = \"\\d\"", "single quotes"),
+        ("options.fail_fast = True", "in lower case"),
+        ("nodes = 03", "remove the zeros"),
+        ("nodes: 3", "write name = value"),
+        ("nodes =", "write a value"),
+        ("renew_every = '2s';", "one field in each line"),
+        ("renew_every = \"2s", "end the text with \""),
+        ("renew_every = '2s", "end the text with '"),
+        ("renew_every = 2s", "in straight quotes"),
+        ("renew_every = “2s”", "curly quotes"),
+    ] {
+        let text = format!("library = 'go-redsync'\nttl = '8s'\n{lines}\n");
+        let error = text.parse::<Description>().unwrap_err().to_string();
+        assert!(error.contains(remedy), "{lines}: {error}");
+    }
+}

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, FromArgMatches};
-use leasehold_failures::remedy_for_pasted;
+use leasehold_failures::remedy_for_syntax;
 use leasehold_model::description::{Document, Field, InvalidFile};
 use leasehold_processes::variables::{RESERVED, expand};
 use leasehold_program_tester::Hazard;
@@ -134,8 +134,7 @@ fn fields_of_test(options: &clap::Command) -> Vec<&str> {
 /// Paths start at `root`.
 fn parse(text: &str, root: &Path) -> Result<Project, InvalidFile> {
     let document = Document::parse(text).map_err(|InvalidFile { line, problem }| {
-        let escape = problem.contains("escape").then_some("put a text with \\ in single quotes");
-        let remedy = escape.or_else(|| remedy_for_pasted(text.lines().nth(line - 1)?));
+        let remedy = remedy_for_syntax(&problem, text.lines().nth(line - 1).unwrap_or_default());
         let remedy = remedy.map_or(String::new(), |remedy| format!("; {remedy}"));
         InvalidFile { line, problem: format!("invalid TOML: {problem}{remedy}") }
     })?;

@@ -19,9 +19,11 @@ fn with_remedy(file: &File, remedy: &str) -> Option<File> {
         } else {
             rest[1..].find('"').map(|at| at + 1)
         };
-        let value = &rest[..=end.unwrap()];
-        // Two tables have a field `acquire`.
-        if value.contains("set_nx_px") == (*field == "options.acquire") {
+        let is_bare = !rest.starts_with(['[', '"']);
+        let value = if is_bare { rest.split(' ').next().unwrap() } else { &rest[..=end.unwrap()] };
+        // The advice must name the table, or the field would be refused where the user types it.
+        let (_, table) = rest.split_once(" in [").unwrap_or_else(|| panic!("no table: {remedy}"));
+        if *field == format!("{}.{name}", table.split(']').next().unwrap()) {
             remedied.0.insert(field, value.to_owned());
             has_field = true;
         }

@@ -495,7 +495,8 @@ impl FromStr for PlanFile {
         let invalid = |error: toml::de::Error| {
             let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
             let line = before.matches('\n').count() + 1;
-            let remedy = text.lines().nth(line - 1).and_then(leasehold_failures::remedy_for_pasted);
+            let source = text.lines().nth(line - 1).unwrap_or_default();
+            let remedy = leasehold_failures::remedy_for_syntax(error.message(), source);
             let remedy = remedy.unwrap_or("`leasehold test` writes plans");
             format!("line {line}: invalid plan: {}; {remedy}", error.message())
         };
