@@ -18,6 +18,8 @@ const HOUR: Span = 3_600_000_000;
 const BATCH: u64 = 8;
 /// With this many losses, the estimate is off by less than half its value in 95 % of cases.
 const ENOUGH_LOSSES: u64 = 20;
+/// A run ends after this many steps. With a TTL of a few milliseconds, a whole hour would take far more.
+const MAX_STEPS_OF_RUN: u32 = 2_000_000;
 
 /// The environment of a client, and how many leases it may lose. Times are in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -41,6 +43,9 @@ pub struct Request<'a> {
     pub max_losses_per_day: f64,
     /// The maximum number of simulated hours for each setting.
     pub max_hours: f64,
+    /// No further batch of runs begins after this many steps in all. Unlike a time limit, that gives the same result on
+    /// every machine.
+    pub max_steps: u64,
     /// The seed of the first run.
     pub seed: u64,
 }
@@ -81,10 +86,13 @@ pub struct Estimate {
     pub losses_per_day: f64,
     /// The 95 % confidence interval of `losses_per_day`.
     pub confidence: (f64, f64),
+    /// How much work it took.
+    #[serde(skip)]
+    steps: u64,
 }
 
 impl Estimate {
-    fn new(setting: Setting, leases: &LeaseStats) -> Estimate {
+    fn new(setting: Setting, leases: &LeaseStats, steps: u64) -> Estimate {
         let lease_hours = leases.held_us as f64 / HOUR as f64;
         let per_day = |losses: f64| losses * 24.0 / lease_hours;
         let (low, high) = confidence_interval(leases.losses);
@@ -95,6 +103,7 @@ impl Estimate {
             losses_while_paused: leases.losses_paused,
             losses_per_day: per_day(leases.losses as f64),
             confidence: (per_day(low), per_day(high)),
+            steps,
         }
     }
 }
@@ -106,6 +115,8 @@ pub struct Advice {
     pub estimates: Vec<Estimate>,
     /// The setting with the shortest TTL that loses few enough leases, if there is one.
     pub recommended: Option<Setting>,
+    /// Whether [`Request::max_steps`] was reached before a setting could be recommended.
+    pub truncated: bool,
 }
 
 impl Request<'_> {
@@ -116,12 +127,17 @@ impl Request<'_> {
     /// The protocol rejects the given setting.
     pub fn advise(&self, progress: &dyn Fn(&Estimate)) -> Result<Advice, ScopeError> {
         let given = self.estimate(self.given, progress)?;
-        let mut advice = Advice { estimates: vec![given], recommended: None };
+        let mut advice = Advice { estimates: vec![given], recommended: None, truncated: false };
+        let mut steps_left = self.max_steps.saturating_sub(given.steps);
         for setting in self.candidates() {
             let estimate = if setting == self.given {
                 given
+            } else if steps_left == 0 {
+                break;
             } else {
-                let estimate = self.estimate(setting, progress)?;
+                let estimate =
+                    Request { max_steps: steps_left, ..*self }.estimate(setting, progress)?;
+                steps_left = steps_left.saturating_sub(estimate.steps);
                 advice.estimates.push(estimate);
                 estimate
             };
@@ -130,6 +146,7 @@ impl Request<'_> {
                 break;
             }
         }
+        advice.truncated = steps_left == 0 && advice.recommended.is_none();
         advice.estimates.sort_by_key(|estimate| {
             (estimate.setting.ttl, estimate.setting.renew_every, estimate.setting.node_timeout)
         });
@@ -162,7 +179,7 @@ impl Request<'_> {
         candidates
     }
 
-    /// Simulates leases until it is clear whether `setting` loses few enough, or for `max_hours`.
+    /// Simulates leases until it is clear whether `setting` loses few enough, or until `max_hours` or `max_steps`.
     ///
     /// # Errors
     /// If the setting is not valid.
@@ -174,6 +191,7 @@ impl Request<'_> {
         let run_hours = run_length(&setting) as f64 / HOUR as f64;
         let mut leases = LeaseStats::default();
         let mut runs = 0;
+        let mut steps = 0;
         loop {
             let seeds = (runs..runs + BATCH).map(|run| self.seed.wrapping_add(run));
             let plans: Vec<Plan> =
@@ -183,18 +201,22 @@ impl Request<'_> {
                     plans.iter().map(|plan| scope.spawn(|| simulate_plan(plan))).collect();
                 for run in runs {
                     match run.join() {
-                        Ok(outcome) => leases.add(&outcome.leases),
+                        Ok(outcome) => {
+                            leases.add(&outcome.leases);
+                            steps += u64::from(outcome.steps);
+                        }
                         Err(panic) => std::panic::resume_unwind(panic),
                     }
                 }
             });
             runs += BATCH;
-            let estimate = Estimate::new(setting, &leases);
+            let estimate = Estimate::new(setting, &leases, steps);
             progress(&estimate);
             let (low, high) = estimate.confidence;
             let few = high <= self.max_losses_per_day;
             let many = low > self.max_losses_per_day && estimate.losses >= ENOUGH_LOSSES;
-            if few || many || runs as f64 * run_hours >= self.max_hours {
+            let is_at_limit = runs as f64 * run_hours >= self.max_hours || steps >= self.max_steps;
+            if few || many || is_at_limit {
                 return Ok(estimate);
             }
         }
@@ -228,7 +250,7 @@ impl Request<'_> {
         let length = warm_up + run_length(setting);
         let long_run = LongRun {
             length,
-            steps: u32::MAX / 4,
+            steps: MAX_STEPS_OF_RUN,
             observed_from: warm_up,
             pause_every: self.pause_every,
             pause_length: self.pause_length,

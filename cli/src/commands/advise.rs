@@ -22,6 +22,9 @@ const HOUR: Duration = Duration::from_secs(3_600);
 /// The round-trip time that is assumed for a file.
 const LATENCY: &str = "1ms,20ms,500ms";
 
+/// The most steps that are simulated without --max-hours. They take about a minute.
+const MAX_STEPS: u64 = 100_000_000;
+
 /// Options of `leasehold advise`.
 #[derive(clap::Args, Debug)]
 #[command(allow_negative_numbers = true)]
@@ -68,7 +71,7 @@ pub(crate) struct AdviseArgs {
     #[arg(help_heading = "Your network and your pauses")]
     pauses_per_hour: Option<f64>,
     /// Simulate each setting for this many hours at most, rounded up to eight runs
-    /// [default: enough to prove the target]
+    /// [default: enough to prove the target, but at most 100 million steps in all]
     #[arg(long, value_name = "HOURS", value_parser = positive, help_heading = "Simulation")]
     max_hours: Option<f64>,
     /// The seed of the simulation; the same seed and options give the same result
@@ -110,6 +113,7 @@ pub(crate) fn run(args: &AdviseArgs) -> Result<ExitStatus, Failure> {
         // Three days without a loss prove a rate below one a day. Four times as long leaves room
         // for a few losses.
         max_hours: args.max_hours.unwrap_or(4.0 * 3.0 * 24.0 / target),
+        max_steps: if args.max_hours.is_some() { u64::MAX } else { MAX_STEPS },
         seed: args.seed,
     };
     let spinner = if args.json { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
@@ -133,7 +137,7 @@ pub(crate) fn run(args: &AdviseArgs) -> Result<ExitStatus, Failure> {
     report.text(recommendation(&advice, target, times_out));
     report.text(format!("This assumes {}.", assumptions.join(", ")));
     report.print(args.json)?;
-    Ok(if advice.recommended.is_some() { ExitStatus::Success } else { ExitStatus::Failed })
+    Ok(ExitStatus::of(advice.recommended.is_some() || advice.truncated, advice.truncated))
 }
 
 #[derive(serde::Serialize)]
@@ -213,6 +217,12 @@ fn add_table(report: &mut Report<Advised<'_>>, advice: &Advice, given: Setting, 
 
 fn recommendation(advice: &Advice, target: f64, times_out: bool) -> String {
     let target = format!("at most {target} a day");
+    if advice.truncated {
+        return format!(
+            "TRUNCATED: the simulation reached its limit before a setting was certain to lose {target}. \
+             Raise --target-loss-per-day, start from a longer TTL, or lift the limit with --max-hours."
+        );
+    }
     let Some(Setting { ttl, renew_every, node_timeout }) = advice.recommended else {
         return format!(
             "No setting tried is certain to lose {target}. Remove the cause of the losses, raise \

@@ -19,6 +19,7 @@ fn quiet() -> Request<'static> {
         given: Setting::default_for(TTL),
         max_losses_per_day: 0.0,
         max_hours: 50.0,
+        max_steps: u64::MAX,
         seed: 7,
     }
 }
@@ -114,4 +115,15 @@ fn confidence_intervals_match_statistical_tables() {
         assert!((found.0 - low).abs() <= 0.01 * low, "{events}: {found:?}");
         assert!((found.1 - high).abs() <= 0.01 * high, "{events}: {found:?}");
     }
+}
+
+#[test]
+fn a_target_that_cannot_be_proved_in_time_is_truncated() {
+    let request =
+        Request { max_losses_per_day: 1e-9, max_hours: 1e12, max_steps: 100_000, ..quiet() };
+    let advice = request.advise(&|_| {}).unwrap();
+    assert_eq!((advice.truncated, advice.recommended), (true, None));
+    let advice = Request { max_losses_per_day: 100.0, max_steps: 1, ..request };
+    let advice = advice.advise(&|_| {}).unwrap();
+    assert_eq!((advice.truncated, advice.recommended), (true, None), "a shorter TTL may do");
 }
