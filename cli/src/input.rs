@@ -9,9 +9,11 @@ use std::io::Read;
 use std::path::Path;
 
 use json_comments::StripComments;
+use leasehold_record::is_blank_or_comment;
 use serde::de::DeserializeOwned;
 
 use crate::exit::Failure;
+use encoding::start_bytes;
 pub(crate) use encoding::{check_encoding, decoded, is_utf16, start_of};
 pub(crate) use folder::files_below;
 pub(crate) use kind::InputKind;
@@ -28,10 +30,24 @@ pub(crate) fn read_text(path: &Path) -> Result<String, Failure> {
     read_up_to(path, MAX_MIB)
 }
 
-/// Reads a trace or a recording like [`read_text`], up to [`MAX_HISTORY_MIB`].
-pub(crate) fn read_history(path: &Path) -> Result<String, Failure> {
+/// Reads a trace or a recording like [`read_text`], up to [`MAX_HISTORY_MIB`], and parses it. If its first line lacks
+/// the `sign` of that kind, `parse` gets to refuse its start, so that a large file of another kind is never read whole.
+pub(crate) fn read_history<T>(
+    path: &Path,
+    sign: &str,
+    parse: impl Fn(&str) -> Result<T, Failure>,
+) -> Result<T, Failure> {
     // Pipes and devices tell no size, so only a low limit refuses an endless one quickly.
-    if path.is_file() { read_up_to(path, MAX_HISTORY_MIB) } else { read_text(path) }
+    if !path.is_file() {
+        return parse(&read_text(path)?);
+    }
+    let start = start_bytes(path).map_err(|error| Failure::Read { path: path.into(), error })?;
+    let start = text_of(path, start)?;
+    let first = start.lines().find(|line| !is_blank_or_comment(line));
+    if first.is_some_and(|line| !line.contains(sign)) {
+        parse(&start)?;
+    }
+    parse(&read_up_to(path, MAX_HISTORY_MIB)?)
 }
 
 /// Reads JSON, which may have `#`, `//` and `/* */` comments.
@@ -96,6 +112,10 @@ fn read_up_to(path: &Path, max_mib: u64) -> Result<String, Failure> {
     if bytes.len() as u64 > max_bytes {
         return Err(too_large());
     }
+    text_of(path, bytes)
+}
+
+fn text_of(path: &Path, bytes: Vec<u8>) -> Result<String, Failure> {
     check_encoding(&bytes).map_err(|reason| invalid(path, reason.to_owned()))?;
     let text = utf8(bytes)
         .map_err(|reason| invalid(path, format!("{reason}; save the file as UTF-8 text")))?;

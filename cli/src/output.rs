@@ -1,9 +1,11 @@
 //! Writes the program's files, and destroys nothing.
 //!
 //! Before its work, a command calls [`check_files`] or [`check_folder`] for the paths that the user
-//! has named. Afterwards, it calls [`write()`]. Logs, which grow, begin in `leasehold-capture`.
+//! has named. Afterwards, it calls [`write()`]. Files that the user has not named go through [`results`].
+//! Logs, which grow, begin in `leasehold-capture`.
 
 mod kind;
+pub(crate) mod results;
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write};

@@ -10,12 +10,17 @@ use signal_hook::flag;
 
 use crate::layout::bar;
 
-/// Returns a flag that Ctrl-C and SIGTERM set. A second Ctrl-C ends the program at once.
+/// Returns a flag that Ctrl-C, SIGTERM and a hang-up set. A second Ctrl-C ends the program at once.
 pub fn stop_on_signal() -> Arc<AtomicBool> {
     let stop = Arc::new(AtomicBool::new(false));
     set_on_interrupt(&stop);
     // A second SIGTERM must not hurry: `timeout` sends one to the process and one to its group.
     let _ = flag::register(SIGTERM, Arc::clone(&stop));
+    // Only the commands for servers have folders and processes to clean up.
+    #[cfg(servers)]
+    if let Some(signal) = leasehold_libc::signal_set::hang_up() {
+        let _ = flag::register(signal, Arc::clone(&stop));
+    }
     stop
 }
 

@@ -6,14 +6,15 @@ use leasehold_world::Trace;
 
 use crate::exit::Failure;
 use crate::input::{InputKind, files_below, read_history};
-use crate::output::write;
+use crate::output::{results, write};
 use crate::root_causes;
 
 /// Reads a trace file.
 pub(crate) fn read(path: &Path) -> Result<Trace, Failure> {
-    let text = read_history(path)?;
-    text.parse().map_err(|error| {
-        InputKind::Trace.or_neighbour(path, Failure::Trace { path: path.to_owned(), error })
+    read_history(path, "leasehold trace ", |text| {
+        text.parse().map_err(|error| {
+            InputKind::Trace.or_neighbour(path, Failure::Trace { path: path.to_owned(), error })
+        })
     })
 }
 
@@ -24,14 +25,28 @@ pub fn trace_name(name: &str) -> String {
     name.replace(',', "").replace(is_unsafe, "-")
 }
 
-/// Writes a trace and its diagram.
-pub fn write_trace(folder: &Path, name: &str, trace: &Trace) -> Result<(), Failure> {
-    let name = trace_name(name);
-    let path = folder.join(name.clone() + ".trace");
+/// Writes a trace and its diagram for a report, in place of any earlier ones. Returns the path of the trace.
+pub fn write_trace(folder: &Path, name: &str, trace: &Trace) -> Result<PathBuf, Failure> {
+    let path = folder.join(trace_name(name) + ".trace");
     write(&path, &trace.to_string())?;
-    let diagram = root_causes::diagram(trace)
-        .map_err(|error| Failure::Replay { path: path.clone(), error })?;
-    write(&folder.join(name + ".svg"), &diagram)
+    write(&path.with_extension("svg"), &diagram(&path, trace)?)?;
+    Ok(path)
+}
+
+/// Saves a trace and its diagram as [`results`] of `source`. Returns the path of the trace.
+pub(crate) fn save_trace(
+    folder: &Path,
+    name: &str,
+    source: &str,
+    trace: &Trace,
+) -> Result<PathBuf, Failure> {
+    let name = trace_name(name);
+    let diagram = diagram(&folder.join(name.clone() + ".trace"), trace)?;
+    results::save(folder, &name, source, &[("trace", &trace.to_string()), ("svg", &diagram)])
+}
+
+fn diagram(path: &Path, trace: &Trace) -> Result<String, Failure> {
+    root_causes::diagram(trace).map_err(|error| Failure::Replay { path: path.to_owned(), error })
 }
 
 /// The traces in these directories and their subdirectories. There must be at least one.

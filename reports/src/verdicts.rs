@@ -58,7 +58,7 @@ fn write(results: &ScopeResults, folder: &Path) -> Result<ExitStatus, Failure> {
 
     let is_truncated = results.is_truncated();
     let saved = results.verdicts.iter().filter(|verdict| verdict.must_hold || !is_truncated);
-    save_counterexamples(&folder.join("counterexamples"), saved)?;
+    save_counterexamples(&folder.join("counterexamples"), saved, leasehold_cli::write_trace)?;
     let mut report = results.tables();
     results.conclude(&mut report, "as expected");
     add_explanations(&mut report, &results.verdicts);

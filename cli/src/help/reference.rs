@@ -41,13 +41,13 @@ are 100 columns wide, and there are no colours and no progress bars. For scripts
 A secret in an argument is shown as `***`, also in files and in the commands that Leasehold prints:
 put it back before you run one. Secrets are recognised in URLs, in `user:password@host:port`, and
 after the names of passwords, tokens, API keys, credentials and DSNs, such as `--password` and
-`API_TOKEN=`. A URL with a password is refused where a file belongs. A variable such as `STRIPE_KEY`
+`API_TOKEN=`, and in the short options of database clients, such as `mysql -pSECRET`. A URL with a password is refused where a file belongs. A variable such as `STRIPE_KEY`
 is a secret if its value has 8 characters or more, unless it names data, as `QUEUE_KEY=…` and
 `BILLING_KEY=billing:1` do.
 
-`test` also hides secrets in the output that it quotes, and there the values of variables with such
-names too, if they have at least 6 characters. It misses those that are encoded or have no such name,
-as in `mysql -pSECRET`. `--work` sees the lines as they were printed. What your own command writes
+`test` and `fake` also hide secrets in the output that they quote, and there the values of variables with such
+names too, if they have at least 6 characters. They miss those that are encoded or have no such name.
+`--work` sees the lines as they were printed. What your own command writes
 directly to the terminal, as under `run`, is not filtered.
 
 Control characters and characters that change the direction of writing are shown as escapes, such as
@@ -56,8 +56,13 @@ Control characters and characters that change the direction of writing are shown
 ## Output files
 
 An option such as `--junit`, `--html`, `--svg` or `--save` replaces only an empty file or one of its
-own kind. Any other file is refused before the work begins. Within a directory that you name,
-Leasehold chooses the names, and replaces the files that have them.
+own kind. Any other file is refused before the work begins.
+
+Within a directory, such as `counterexamples`, Leasehold chooses the names of traces, diagrams and
+plans. It replaces such a file only if it has written it for the same description or command, and
+nobody has edited it since. Otherwise `NAME.trace` stays, and it writes `NAME.2.trace`. The hidden
+folder `.leasehold` there has the hashes for this. Git ignores it, so a fresh clone replaces nothing.
+If you have not named the directory and it cannot be written, the verdict keeps its exit code.
 
 A file is replaced in one step, and keeps its permissions. A symbolic link is followed. A pipe or a
 device such as `/dev/stdout` is written to; a named pipe needs a reader within 5 seconds.

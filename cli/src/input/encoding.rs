@@ -37,7 +37,11 @@ pub(crate) fn check_encoding(text: &[u8]) -> Result<(), &'static str> {
 
 /// The beginning of a file, which is enough to recognise its kind.
 pub(crate) fn start_of(file: &Path) -> io::Result<String> {
+    Ok(String::from_utf8_lossy(&start_bytes(file)?).into_owned())
+}
+
+pub(super) fn start_bytes(file: &Path) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     decoded(File::open(file)?).take(START).read_to_end(&mut start)?;
-    Ok(String::from_utf8_lossy(&start).into_owned())
+    Ok(start)
 }

@@ -12,7 +12,7 @@ use super::{lanes, story};
 use crate::exit::Failure;
 use crate::layout::{printable, shell_word};
 use crate::report::{Level, Report};
-use crate::trace_file::{trace_name, write_trace};
+use crate::trace_file::{save_trace, trace_name};
 
 /// A property that a lock violates.
 #[derive(Debug, Serialize)]
@@ -103,6 +103,7 @@ impl Finding {
         &mut self,
         folder: &Path,
         prefix: &str,
+        source: &str,
         saved: &mut BTreeSet<String>,
     ) -> Result<(), Failure> {
         let Some(trace) = &self.trace else { return Ok(()) };
@@ -110,11 +111,9 @@ impl Finding {
         if !saved.insert(name.clone()) {
             name += "-2";
         }
-        write_trace(folder, &name, trace)?;
-        let path =
-            |extension| Some(folder.join(format!("{name}.{extension}")).display().to_string());
-        self.trace_file = path("trace");
-        self.picture_file = path("svg");
+        let path = save_trace(folder, &name, source, trace)?;
+        self.trace_file = Some(path.display().to_string());
+        self.picture_file = Some(path.with_extension("svg").display().to_string());
         Ok(())
     }
 

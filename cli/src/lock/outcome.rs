@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::{DEFAULT_FOLDER, Finding, by_cause};
 use crate::exit::{ExitStatus, Failure};
 use crate::layout::printable;
+use crate::output::results::{source_of, unless_unasked};
 use crate::report::{Level, Report, coloured};
 
 /// The cautions which say that the verdict is not for the value in the file.
@@ -137,12 +138,19 @@ impl Outcome {
     }
 
     /// Saves the traces of errors; if the user names a folder, also those of warnings.
-    pub(crate) fn save(&mut self, folder: Option<&Path>, prefix: &str) -> Result<(), Failure> {
-        let mildest = if folder.is_some() { Severity::Warning } else { Severity::Error };
-        let folder = folder.unwrap_or(Path::new(DEFAULT_FOLDER));
+    pub(crate) fn save(
+        &mut self,
+        chosen: Option<&Path>,
+        description: &Path,
+        prefix: &str,
+    ) -> Result<(), Failure> {
+        let mildest = if chosen.is_some() { Severity::Warning } else { Severity::Error };
+        let folder = chosen.unwrap_or(Path::new(DEFAULT_FOLDER));
+        let source = source_of(description);
         let mut wanted = self.findings.iter_mut().filter(|finding| finding.severity <= mildest);
-        let mut saved = BTreeSet::new();
-        wanted.try_for_each(|finding| finding.save(folder, prefix, &mut saved))
+        let mut names = BTreeSet::new();
+        let saved = wanted.try_for_each(|it| it.save(folder, prefix, &source, &mut names));
+        unless_unasked(saved, chosen)
     }
 
     pub(crate) fn add_to<T: Serialize>(&self, report: &mut Report<T>, verbose: bool) {

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use leasehold_processes::job::signals::Arrivals;
 use leasehold_test_servers::TestServerError;
-use rustix::process::Signal;
 use tokio::time::sleep;
 
 use crate::exit::Failure;
@@ -15,7 +14,7 @@ pub(crate) struct Signals(Arrivals);
 impl Signals {
     /// From now on these signals do not end the process.
     pub(crate) fn new() -> Result<Signals, Failure> {
-        let arrivals = Arrivals::of(&[Signal::INT, Signal::TERM]);
+        let arrivals = Arrivals::of_requests_to_end();
         Ok(Signals(arrivals.map_err(|error| TestServerError::System { what: "signals", error })?))
     }
 }

@@ -168,3 +168,18 @@ fn a_recording_may_end_within_a_character() {
     let (code, results) = files.json("conform recording.jsonl");
     assert!(code == 0 && results[0]["complete"] == false, "{results}");
 }
+
+#[test]
+fn a_large_file_of_another_kind_is_refused_at_its_first_lines() {
+    let files = Files::new();
+    let log = "1700000000.000001 [0 10.0.0.1:1024] \"GET\" \"page:1\"\n".repeat(2_000);
+    // A command that read this far would complain of the byte.
+    files.write("node0.log", [log.as_bytes(), b"\xff\n"].concat());
+    for command in ["replay", "shrink", "conform"] {
+        assert_refused(
+            &files,
+            &format!("{command} node0.log"),
+            &["this is a log of Redis commands"],
+        );
+    }
+}

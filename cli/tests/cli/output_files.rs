@@ -168,3 +168,61 @@ fn annotations_name_their_test_and_stack_traces_keep_their_indent() {
         assert!(text.contains("    at Job.main"), "{text}");
     }
 }
+
+#[test]
+fn a_kept_trace_survives_the_next_check() {
+    let files = files();
+    let lock =
+        "library = 'go-redsync'\nnodes = 1\nttl = '8s'\nrenew_every = '2s'\noptions.tries = 1\n";
+    files.write("lock.toml", lock);
+    let first_trace = |line: &str| {
+        let result: serde_json::Value = serde_json::from_str(&files.run(line).stdout).unwrap();
+        result["files"][0]["findings"][0]["trace_file"].as_str().unwrap().to_owned()
+    };
+    let trace = first_trace("check lock.toml --json");
+    files.write("lock.toml", lock.replace("'2s'", "'4s'"));
+    assert_eq!(first_trace("check ./lock.toml --json"), trace);
+
+    let kept = format!("# Keep this one.\n{}", files.read(&trace));
+    files.write(&trace, &kept);
+    assert_eq!(first_trace("check lock.toml --json"), trace.replace(".trace", ".2.trace"));
+    assert_eq!(files.read(&trace), kept);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_verdict_keeps_its_exit_code_if_the_default_folder_cannot_be_written() {
+    let files = files();
+    // Unlike a read-only folder, a file in its place stops root too.
+    files.write("counterexamples", "");
+    files.write("reports", "");
+    files.write("lock.toml", "library = 'go-redsync'\nnodes = 1\nttl = '8s'\nrenew_every = '2s'");
+    for line in ["check lock.toml", "sim lock.toml --seeds 0..50"] {
+        let Ended { code, stderr, .. } = files.run(line);
+        assert!(code == 1 && stderr.contains("warning: cannot write"), "{line}: {stderr}");
+        assert_eq!(files.run(&format!("{line} --save counterexamples")).code, 4, "{line}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_hang_up_cleans_up_like_ctrl_c_unless_it_is_ignored() {
+    let files = files();
+    let temporary = tempfile::tempdir().unwrap();
+    let is_empty = || temporary.path().read_dir().unwrap().next().is_none();
+    for line in ["validate", "soak --for 5m", "test -- sleep 300"] {
+        let mut program = Command::new("env");
+        program.arg("--default-signal").arg(leasehold_tests::binary()).args(line.split(' '));
+        let mut program =
+            program.current_dir(files.path()).env("TMPDIR", temporary.path()).spawn().unwrap();
+        assert!(eventually(|| !is_empty()), "{line}");
+        leasehold_tests::signal(program.id(), "HUP");
+        assert!(program.wait().unwrap().code().is_some(), "{line}");
+        assert!(is_empty(), "{line}");
+    }
+    let script = "nohup \"$0\" sim --for 2s & sleep 1; kill -HUP $!; wait $!";
+    let mut ignoring = Command::new("sh");
+    let ended =
+        ignoring.args(["-c", script]).arg(leasehold_tests::binary()).current_dir(files.path());
+    assert_eq!(Ended::from(ended.output().unwrap()).code, 0);
+}

@@ -2,21 +2,24 @@
 
 use std::path::{Path, PathBuf};
 
-use leasehold_world::Property;
+use leasehold_world::{Property, Trace};
 
 use super::verdict::{BrokenProperty, Verdict};
 use crate::exit::Failure;
 use crate::layout::shell_word;
-use crate::trace_file::{trace_name, write_trace};
+
+/// Writes a trace with this name to a folder, and returns its path.
+type WriteTrace = fn(&Path, &str, &Trace) -> Result<PathBuf, Failure>;
 
 /// Writes the counterexamples of `verdicts`. If there are any, says how to replay the first.
 pub fn save_counterexamples<'a>(
     folder: &Path,
     verdicts: impl Iterator<Item = &'a Verdict>,
+    write: WriteTrace,
 ) -> Result<Option<String>, Failure> {
     let mut paths = Vec::new();
     for verdict in verdicts {
-        paths.extend(write_counterexamples(folder, verdict)?);
+        paths.extend(write_counterexamples(folder, verdict, write)?);
     }
     Ok(paths.first().map(|path| {
         format!(
@@ -29,7 +32,11 @@ pub fn save_counterexamples<'a>(
 
 /// Writes the shortest counterexample of each hazard in this case. If only other properties are
 /// violated, writes the shortest of their counterexamples.
-fn write_counterexamples(folder: &Path, verdict: &Verdict) -> Result<Vec<PathBuf>, Failure> {
+fn write_counterexamples(
+    folder: &Path,
+    verdict: &Verdict,
+    write: WriteTrace,
+) -> Result<Vec<PathBuf>, Failure> {
     let mut selected: Vec<&BrokenProperty> = verdict
         .broken
         .iter()
@@ -42,8 +49,7 @@ fn write_counterexamples(folder: &Path, verdict: &Verdict) -> Result<Vec<PathBuf
     for broken in selected {
         if let Some(trace) = &broken.trace {
             let name = format!("{} {}", verdict.case, broken.property);
-            write_trace(folder, &name, trace)?;
-            paths.push(folder.join(trace_name(&name) + ".trace"));
+            paths.push(write(folder, &name, trace)?);
         }
     }
     Ok(paths)

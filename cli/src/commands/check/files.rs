@@ -56,7 +56,7 @@ pub(super) fn run(
             checked.outcome.findings.iter_mut().for_each(|finding| finding.set_description(path));
         }
         let folder = args.save.as_deref();
-        saved = saved.and(checked.outcome.save(folder, &new_prefix(path, &mut prefixes)));
+        saved = saved.and(checked.outcome.save(folder, path, &new_prefix(path, &mut prefixes)));
         tests.extend(checked.outcome.test_cases());
         results.push(checked);
     }

@@ -14,10 +14,12 @@ use super::{mismatches, table};
 use crate::ci::{TestCase, TestResult};
 use crate::exit::{ExitStatus, Failure, print_line};
 use crate::lock;
+use crate::output::results::unless_unasked;
 use crate::report::{Level, Report};
 use crate::shard::Stamp;
 use crate::shard::args::MergeArgs;
 use crate::shard::parts::{Kind, Parts};
+use crate::trace_file::save_trace;
 
 /// The results of `check` without a description.
 pub struct Results {
@@ -116,7 +118,12 @@ impl Results {
     /// Saves the traces of forbidden violations; if the user names a folder, those of all.
     pub(super) fn save(&self, folder: Option<&Path>) -> Result<Option<String>, Failure> {
         let wanted = self.verdicts.iter().filter(|verdict| verdict.must_hold || folder.is_some());
-        save_counterexamples(folder.unwrap_or(Path::new(lock::DEFAULT_FOLDER)), wanted)
+        let place = folder.unwrap_or(Path::new(lock::DEFAULT_FOLDER));
+        let saved = save_counterexamples(place, wanted, |folder, name, trace| {
+            // The name says which search has found the trace.
+            save_trace(folder, name, name, trace)
+        });
+        unless_unasked(saved, folder)
     }
 
     /// What is not as expected about one search.

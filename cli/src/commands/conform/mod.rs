@@ -47,7 +47,9 @@ pub(crate) fn run(args: &ConformArgs) -> Result<ExitStatus, Failure> {
     for path in &args.paths {
         files.extend(recordings(path)?);
     }
-    let checked = files.into_iter().map(check).collect::<Result<Vec<_>, Failure>>()?;
+    let checked =
+        files.iter().map(|file| read_history(file, "\"begin\"", |text| check(file, text)));
+    let checked = checked.collect::<Result<Vec<_>, Failure>>()?;
     report(&checked).print(args.json)?;
     let conform = checked.iter().all(|recording| recording.error.is_none());
     Ok(if conform { ExitStatus::Success } else { ExitStatus::Failed })
@@ -77,12 +79,12 @@ fn recordings(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(files)
 }
 
-fn check(file: PathBuf) -> Result<Checked, Failure> {
-    let text = read_history(&file)?;
+fn check(file: &Path, text: &str) -> Result<Checked, Failure> {
+    let file = file.to_owned();
     let invalid = |failure| InputKind::Recording.or_neighbour(&file, failure);
-    let upgraded = recording::upgrade(&text)
+    let upgraded = recording::upgrade(text)
         .map_err(|reason| invalid(Failure::Input { path: file.clone(), reason }))?;
-    let judged = match judge(upgraded.unwrap_or(text).as_bytes()) {
+    let judged = match judge(upgraded.as_deref().unwrap_or(text).as_bytes()) {
         Ok(judged) => judged,
         Err(error) => return Err(invalid(Failure::Recording { path: file.clone(), error })),
     };

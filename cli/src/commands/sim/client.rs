@@ -16,7 +16,7 @@ use super::{Output, SimArgs};
 use crate::ci::{TestCase, TestResult};
 use crate::exit::{ExitStatus, Failure};
 use crate::layout::shell_word;
-use crate::output::write;
+use crate::output::results::{self, unless_unasked};
 use crate::playback::client_run::{add_reduced_failure, reduced, success};
 use crate::playback::plan::EXTENSION;
 use crate::report::{Level, Report};
@@ -66,7 +66,7 @@ pub(super) fn print_and_save(
     // The results are printed even if a plan cannot be written.
     let saved = folder.map_or(Ok(()), |folder| save(stamped, &mut failing, folder));
     report(stamped, &failing, verbose).print(output.json)?;
-    saved?;
+    unless_unasked(saved, output.save.as_deref())?;
     if let Some(mutant) = results.options.mutant
         && stamped.status() == ExitStatus::Success
         && stamped.stamp.is_whole()
@@ -160,14 +160,13 @@ fn save(stamped: &Stamped<Stats>, failing: &mut [Failing], folder: &Path) -> Res
     let mutant = stamped.results.options.mutant.map(|it| format!("-{}", it.name()));
     let folder = folder.join(format!("client{}", mutant.unwrap_or_default()));
     for it in failing {
-        let name = it.kind.failure().id();
-        let path = folder.join(format!("{}-{name}.{EXTENSION}", it.seed));
+        let name = format!("{}-{}", it.seed, it.kind.failure().id());
         let Some(plan) = &it.plan else {
-            stamped.not_reproduced(path)?;
+            stamped.not_reproduced(folder.join(format!("{name}.{EXTENSION}")))?;
             continue;
         };
-        write(&path, &format!("{plan}\n"))?;
-        it.path = Some(path);
+        let files = [(EXTENSION, &*format!("{plan}\n"))];
+        it.path = Some(results::save(&folder, &name, "sim --client", &files)?);
     }
     Ok(())
 }

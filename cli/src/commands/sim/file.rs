@@ -174,7 +174,7 @@ fn conclude(
     let verbose = verbose == Some(true);
     let prefix = format!("{} sim", lock::artifact_prefix(path));
     let is_saved = stamp.shard.is_none() || output.save.is_some();
-    let saved = if is_saved { outcome.save(output.save.as_deref(), &prefix) } else { Ok(()) };
+    let saved = if is_saved { outcome.save(output.save.as_deref(), path, &prefix) } else { Ok(()) };
     tests.extend(outcome.test_cases());
     let mut fields = serde_json::json!(stamp);
     // The outcome has this field, too.

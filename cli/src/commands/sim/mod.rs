@@ -9,7 +9,7 @@ use indicatif::HumanCount;
 use leasehold_sim::{
     MutantCampaign, Options, Profile, Results, Statistics, Stats, campaign, record_breaking, shrink,
 };
-use leasehold_world::{Lifecycle, Property, counted};
+use leasehold_world::{Lifecycle, counted};
 
 #[cfg(servers)]
 mod client;
@@ -21,7 +21,8 @@ use crate::ci::{self, TestCase};
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, print_line, print_warning};
 use crate::help::OUTPUT;
-use crate::output::{check_folder, write};
+use crate::output::check_folder;
+use crate::output::results::{self as result_files, unless_unasked};
 use crate::progress::{now, stop_on_signal, work_bar};
 use crate::seeds::{OPTION_NAMES, SeedOptions, Seeds, command_line};
 use crate::shard::args::{MergeArgs, Output};
@@ -199,7 +200,7 @@ fn print_and_save(
     if let Some(folder) =
         output.folder(&stamped.stamp, results.failed > 0 && must_hold(&results.options))
     {
-        save(stamped, folder, output.json, stop)?;
+        unless_unasked(save(stamped, folder, output.json, stop), output.save.as_deref())?;
     }
     if let Some(mutant) = results.options.mutant
         && stamped.status() == ExitStatus::Success
@@ -232,14 +233,16 @@ fn save(
     let results = &stamped.results;
     let folder = folder.join(folder_name(&results.options));
     for (property, count) in results.stats.broken.iter() {
-        let path = folder.join(file_name(count.first_seed, property));
+        let name = format!("{}-{}", count.first_seed, property.name());
+        let path = folder.join(format!("{name}.trace"));
         let Some(trace) = record_breaking(count.first_seed, &results.options, property) else {
             stamped.not_reproduced(path)?;
             continue;
         };
         let shrunk = shrink(&trace, &mut |_| !stop.load(Ordering::Relaxed))
             .map_err(|error| Failure::Shrink { path: path.clone(), error })?;
-        write(&path, &shrunk.trace.to_string())?;
+        let files = [("trace", &*shrunk.trace.to_string())];
+        let path = result_files::save(&folder, &name, "sim", &files)?;
         if !silent {
             let (before, after) = (counted(shrunk.before.steps, "step"), shrunk.after.steps);
             print_line(format!("Saved {} ({after} of {before})", path.display()));
@@ -258,8 +261,4 @@ fn folder_name(options: &Options) -> String {
     words.extend(nodes.map(|nodes| format!("{nodes}-nodes")));
     words.extend(clients.map(|clients| format!("{clients}-clients")));
     words.join("-")
-}
-
-fn file_name(seed: u64, property: Property) -> String {
-    format!("{seed}-{}.trace", property.name())
 }

@@ -62,9 +62,11 @@ pub fn read_kept_runs(test: &Path) -> Result<(Profile, Vec<(PathBuf, KeptRun)>),
 }
 
 fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, Failure> {
-    serde_json::from_str(&read_history(path)?).map_err(|error| Failure::Input {
-        path: path.to_owned(),
-        reason: format!("{error}; keep the logs again with this version"),
+    read_history(path, "{", |text| {
+        serde_json::from_str(text).map_err(|error| Failure::Input {
+            path: path.to_owned(),
+            reason: format!("{error}; keep the logs again with this version"),
+        })
     })
 }
 

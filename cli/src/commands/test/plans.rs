@@ -8,9 +8,10 @@ use leasehold_program_tester::{Hazard, PlanFile, Results, Scope};
 
 use super::args::Settings;
 use super::selection::Test;
-use crate::exit::{Failure, print_warning};
+use crate::exit::Failure;
 use crate::input::{InputKind, files_below, read_text};
-use crate::output::write;
+use crate::output;
+use crate::output::results::unless_unasked;
 use crate::secrets::program::masked_regex;
 
 const DEFAULT_FOLDER: &str = "counterexamples";
@@ -103,6 +104,7 @@ pub(super) fn save(
     }
     let folder = test.folder_in(chosen.unwrap_or(&test.root.join(DEFAULT_FOLDER)));
     let work = test.settings.work.as_deref().map(masked_regex);
+    let source = source_of(test);
     let mut files = PlanFiles::new();
     for (&(hazard, scope), outcome) in &results.outcomes {
         let Some(finding) = &outcome.finding else { continue };
@@ -113,16 +115,17 @@ pub(super) fn save(
                 results.patience_for(finding).map(|it| Duration::from_micros(it as u64)),
             );
         let suffix = if scope == Scope::AllowedLocks { "-allowed" } else { "" };
-        let file = folder.join(format!("{hazard}{suffix}.toml"));
-        match write(&file, &plan.to_string()) {
-            Ok(()) => drop(files.insert((hazard, scope), file)),
-            Err(failure) if chosen.is_some() => return Err(failure),
-            // The verdict matters more than files that nobody has asked for.
-            Err(failure) => {
-                print_warning(&format!("{failure}; --save DIR keeps the plans"));
-                break;
-            }
-        }
+        let name = format!("{hazard}{suffix}");
+        let saved = output::results::save(&folder, &name, &source, &[("toml", &plan.to_string())]);
+        let Some(file) = unless_unasked(saved.map(Some), chosen)? else { break };
+        files.insert((hazard, scope), file);
     }
     Ok(files)
+}
+
+/// What tells the program of a test from others. With `--serve` or `--worker`, the command only sends a request.
+fn source_of(test: &Test) -> String {
+    let Settings { serve, worker, other, .. } = &test.settings;
+    let folder = Path::new(".").join(test.directory()).canonicalize().unwrap_or_default();
+    format!("{:?}", (folder, &test.command, serve, worker, other))
 }

@@ -2,21 +2,18 @@
 
 mod report;
 
-use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
 use leasehold::{ConnectError, Endpoint};
-use leasehold_processes::job::signals::Arrivals;
 use leasehold_validate::built_in_traces;
 use leasehold_validate::live::{LiveError, MAX_TIMEOUT, Options, validate};
-use rustix::process::Signal;
 
 use super::{ValidateArgs, files, main_failure};
 use crate::exit::{ExitStatus, Failure};
+use crate::progress::stop_on_signal;
 use crate::servers::connection::with_shell_remedy;
 use crate::servers::endpoints;
 use report::{Verdict, report};
@@ -34,9 +31,7 @@ pub(super) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
     bar.enable_steady_tick(Duration::from_millis(200));
     let result = with_stop_signals(move |stop| validate(&options, stop));
     bar.finish_and_clear();
-    let validation = result
-        .map_err(|error| Failure::Server(format!("cannot run the checks: {error}")))?
-        .map_err(|error| failure(error, args))?;
+    let validation = result.map_err(|error| failure(error, args))?;
     let verdict = Verdict::of(&validation);
     report(&validation, verdict, failures).print(args.json)?;
     match verdict {
@@ -107,24 +102,10 @@ fn failure(error: LiveError, args: &ValidateArgs) -> Failure {
     }
 }
 
-/// Runs `work` with a flag that Ctrl-C or SIGTERM sets. A second signal ends the program.
-fn with_stop_signals<T: Send + 'static>(
-    work: impl FnOnce(&AtomicBool) -> T + Send + 'static,
-) -> io::Result<T> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-        let mut signals = Arrivals::of(&[Signal::INT, Signal::TERM])?;
-        let stop = Arc::new(AtomicBool::new(false));
-        let flag = Arc::clone(&stop);
-        // On the main thread, a signal would interrupt a read from a server.
-        let mut work = tokio::task::spawn_blocking(move || work(&flag));
-        loop {
-            tokio::select! {
-                result = &mut work => return Ok(result?),
-                () = signals.next() => {}
-            }
-            if stop.swap(true, Ordering::Relaxed) {
-                std::process::exit(130);
-            }
-        }
-    })
+/// Runs `work` with a flag that a signal sets.
+fn with_stop_signals<T: Send>(work: impl FnOnce(&AtomicBool) -> T + Send) -> T {
+    let stop = stop_on_signal();
+    // On the main thread, a signal would interrupt a read from a server.
+    let result = std::thread::scope(|scope| scope.spawn(|| work(&stop)).join());
+    result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
