@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Builds the playground's static files into OUT_DIR. Needs Rust and gzip, and uses Node.js 26 if it is there.
+# The page links to the manual in the parent of OUT_DIR. `docs/build.sh` builds both.
 set -euo pipefail
 
 if [ $# -ne 1 ]; then
