@@ -1,5 +1,7 @@
 // The page's side of the workers that run the WebAssembly engine.
 
+import { messageOf } from "./dom.js";
+
 /** @import { Reply, Requests, Results } from "./types.js" */
 
 /** A request was cancelled, or replaced by a newer one. */
@@ -14,14 +16,26 @@ export class EngineError extends Error {
   }
 }
 
+/** The engine could not be downloaded. The next request tries again. */
+export class DownloadFailed extends Error {}
+
 /** @type {Promise<WebAssembly.Module> | undefined} */
 let compiled;
+/** @type {() => void} */
+let reportAnswer;
+/** @type {Promise<void>} Is resolved by the first message of a worker, which shows that all its files have loaded. */
+export const firstAnswer = new Promise((resolve) => (reportAnswer = resolve));
 
 async function compile() {
-  const response = await fetch(new URL("leasehold-playground.wasm", import.meta.url));
-  if (!response.ok) throw new Error(`the engine could not be loaded (HTTP ${response.status})`);
-  // Unlike compileStreaming, this works whichever content type the server sends.
-  return WebAssembly.compile(await response.arrayBuffer());
+  try {
+    const response = await fetch(new URL("leasehold-playground.wasm", import.meta.url));
+    if (!response.ok) throw new Error(`HTTP ${response.status}`);
+    // Unlike compileStreaming, this works whichever content type the server sends.
+    return await WebAssembly.compile(await response.arrayBuffer());
+  } catch (cause) {
+    compiled = undefined;
+    throw new DownloadFailed(`the engine could not be loaded (${messageOf(cause)})`, { cause });
+  }
 }
 
 /** A worker that runs one request at a time. */
@@ -55,8 +69,9 @@ export class Engine {
       this.#fail = fail;
       /** @type {Reply | undefined} */
       let last;
-      worker.onerror = () => fail(new Error("the engine could not be started"));
+      worker.onerror = () => fail(new DownloadFailed("the engine could not be started"));
       worker.onmessage = (/** @type {MessageEvent<Reply | null>} */ { data }) => {
+        reportAnswer();
         if (this.#fail !== fail) return;
         if (data?.progress || data?.partial) return onUpdate?.(data);
         if (data) return void (last = data);

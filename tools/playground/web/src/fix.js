@@ -1,5 +1,6 @@
 // "Apply the fix": the edit that a remedy names, and what came of it.
 
+import { editor } from "./description.js";
 import { byId, counted, element } from "./dom.js";
 
 /** @import { Finding, Fix, Outcome } from "./types.js" */
@@ -11,7 +12,6 @@ const EDITS = [
   ["tries = 1", /^([ \t]*)(?:# )?tries\s*=.*/m],
 ];
 
-const editor = byId("description", HTMLTextAreaElement);
 const repaired = byId("repaired", HTMLElement);
 
 /**
@@ -28,7 +28,7 @@ export function fixFor(finding, description) {
   const after = description.replace(pattern, `$1${added}`);
   if (after === description) return undefined;
   const line = description.slice(0, match.index).split("\n").length;
-  return { finding, before: description, after, line, removed: match[0].trim(), added };
+  return { finding, after, line, removed: match[0].trim(), added };
 }
 
 /**
@@ -38,9 +38,7 @@ export function fixFor(finding, description) {
  * @param {string} rest
  */
 export function showFix({ line, removed, added }, headline, rest) {
-  editor.classList.add("changed");
-  editor.style.setProperty("--line-number", String(line));
-  editor.scrollTop = (line - 0.5) * parseFloat(getComputedStyle(editor).lineHeight) - editor.clientHeight / 2;
+  editor.mark(line, "changed");
   repaired.replaceChildren(
     element("p", {}, element("strong", {}, headline), " ", rest),
     element(
@@ -55,7 +53,7 @@ export function showFix({ line, removed, added }, headline, rest) {
 
 /** Removes what {@link showFix} shows. */
 export function hideFix() {
-  editor.classList.remove("changed");
+  editor.unmark();
   repaired.replaceChildren();
 }
 

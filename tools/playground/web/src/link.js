@@ -1,13 +1,17 @@
-// A trace as the fragment of a URL, which browsers do not send to the server.
+// A description and a trace as the fragment of a URL, which browsers do not send to the server.
 
-/** @import { Shared } from "./types.js" */
+/** @import { Search, Shared } from "./types.js" */
 
-/** The number is the version of the format: JSON, then zlib with its checksum, then base64url. */
-const PREFIX = "#1.";
+/**
+ * A fragment is "#", the version of the format, a dot, and then JSON in zlib with its checksum, in base64url.
+ * In version 1, there is always a trace and never a search.
+ */
+const PREFIX = "#2.";
+const READABLE_PREFIXES = ["#1.", PREFIX];
 const MAX_CHARACTERS = 16_000;
 const MAX_UNPACKED_BYTES = 256 * 1024;
 
-const TOO_LARGE = "it is too large for a link; send the trace as a file instead";
+const TOO_LARGE = "it is too large for a link; send the description and the trace as files instead";
 const BROKEN = "it is damaged or cut short; ask for it again";
 
 /**
@@ -32,7 +36,8 @@ export async function encode(shared) {
  */
 export async function decode(fragment) {
   if (fragment.length > MAX_CHARACTERS) throw new Error(TOO_LARGE);
-  if (!fragment.startsWith(PREFIX)) throw new Error("this version of the playground did not make it");
+  const prefix = READABLE_PREFIXES.find((readable) => fragment.startsWith(readable));
+  if (!prefix) throw new Error("this version of the playground did not make it");
   let size = 0;
   // A short link can unpack to many megabytes.
   const limit = new TransformStream({
@@ -44,16 +49,25 @@ export async function decode(fragment) {
   });
   let shared;
   try {
-    const binary = atob(fragment.slice(PREFIX.length).replaceAll("-", "+").replaceAll("_", "/"));
+    const binary = atob(fragment.slice(prefix.length).replaceAll("-", "+").replaceAll("_", "/"));
     const packed = new Blob([Uint8Array.from(binary, (it) => it.charCodeAt(0))]).stream();
     const unpacked = packed.pipeThrough(new DecompressionStream("deflate")).pipeThrough(limit);
     shared = await new Response(unpacked).json();
   } catch (cause) {
     throw new Error(size > MAX_UNPACKED_BYTES ? TOO_LARGE : BROKEN, { cause });
   }
-  const { description, trace, step } = shared ?? {};
-  if (typeof description !== "string" || typeof trace !== "string" || !Number.isInteger(step)) {
-    throw new Error(BROKEN);
-  }
-  return { description, trace, step };
+  const { description, search, trace, step } = shared ?? {};
+  const hasValidTrace = trace === undefined || (typeof trace === "string" && Number.isInteger(step));
+  const hasValidSearch = search === undefined || isSearch(search);
+  if (typeof description !== "string" || !hasValidTrace || !hasValidSearch) throw new Error(BROKEN);
+  return shared;
+}
+
+/**
+ * @param {any} value
+ * @returns {value is Search}
+ */
+function isSearch(value) {
+  if (value?.kind === "check") return Number.isSafeInteger(value.maxStates);
+  return value?.kind === "simulate" && Number.isSafeInteger(value.firstSeed) && Number.isSafeInteger(value.seeds);
 }

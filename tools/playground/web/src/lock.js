@@ -1,132 +1,127 @@
-// The description of a lock, its searches, and their verdict.
+// Searches the description in the editor, and shows the verdict.
 
+import { drafts, editor, onChange } from "./description.js";
 import { byId, capitalised, counted, element, messageOf, showVerdict } from "./dom.js";
-import { Cancelled, Engine, EngineError } from "./engine.js";
-import { describeFailure } from "./failure.js";
+import { Cancelled, DownloadFailed, Engine, EngineError } from "./engine.js";
+import { clearFindings, FINDING_TITLE, offerFixes, openFinding, showFindings, shownFindings } from "./findings.js";
 import { fixFor, hideFix, isFixed, showFix, whatRemains } from "./fix.js";
-import { OPENING } from "./opening.js";
-import { closeTrace, openTrace, showTrace } from "./stepper.js";
+import { share } from "./share.js";
+import { closeTrace, shownSteps, showTrace } from "./stepper.js";
 
-/** @import { Finding, Fix, Opening, Origin, Outcome, Reply } from "./types.js" */
+/** @import { Finding, Fix, Opening, Outcome, Reply, Search } from "./types.js" */
 
-const library = byId("library", HTMLSelectElement);
-const editor = byId("description", HTMLTextAreaElement);
 const cancel = byId("cancel", HTMLButtonElement);
 const verdict = byId("verdict", HTMLElement);
 const running = byId("running", HTMLElement);
 const progress = byId("progress", HTMLProgressElement);
 const progressText = byId("progress-text", HTMLElement);
-const findings = byId("findings", HTMLElement);
-const cautions = byId("cautions", HTMLElement);
-const coverage = byId("coverage", HTMLElement);
 const limit = byId("limit", HTMLSelectElement);
 const seeds = byId("seeds", HTMLInputElement);
 const firstSeed = byId("first-seed", HTMLInputElement);
 
 const engine = new Engine();
-/** @type {Map<string, string>} The description of each entry of the menu. */
-const templates = new Map([["158", OPENING]]);
 /** Counts searches and edits, so that a search can tell that it is outdated. */
 let generation = 0;
-/** @type {Finding[]} Those on the page. */
-let listed = [];
+/** @type {Search | undefined} The search whose progress or verdict is shown. */
+let shownSearch;
 
-/** Fills the menu of libraries. */
-export async function listLibraries() {
-  for (const [name, text] of await new Engine().ask("libraries", {})) {
-    templates.set(name, text);
-    library.append(element("option", { value: name }, name));
-  }
-}
-
-/** Shows go-redsync #158, with the result that the build has computed if it is there. */
+/** Shows the result that the build has computed for go-redsync #158, or else checks the description. */
 export async function showOpening() {
-  showUnchecked(OPENING, "");
+  forget();
   showVerdict(verdict, "running", "Loading…", "");
-  library.value = "158";
   const own = generation;
   /** @type {Opening | undefined} */
   const opening = await fetch(new URL("opening.json", import.meta.url))
     .then((response) => response.json())
     .catch(() => undefined);
   if (own !== generation) return;
-  const first = opening?.outcome.findings[0];
-  if (opening?.description !== OPENING || !first) return void check();
+  if (opening?.description !== editor.text) return void check();
   const { outcome, view } = opening;
   const origin = "This result was computed when the page was built; Check repeats it.";
-  showFindings({ ...outcome, scope: [...outcome.scope, origin] }, OPENING);
+  showFindings({ ...outcome, scope: [...outcome.scope, origin] }, true);
   showVerdict(verdict, outcome.status, ...conclusion(outcome, undefined));
-  showTrace(view, originOf(first, OPENING));
+  showTrace(view, FINDING_TITLE);
 }
 
 /**
- * Shows a description that has no verdict yet.
- * @param {string} description
- * @param {string} reason
+ * Runs the search of a link, within the limits that the page offers.
+ * @param {Search | undefined} shared
+ * @param {boolean} hasTrace Whether the link has steps, which those of a finding must not replace.
  */
-export function showUnchecked(description, reason) {
-  library.value = "";
-  editor.value = description;
-  closeTrace();
-  forget(reason);
+export function repeatSearch(shared, hasTrace) {
+  if (shared?.kind === "simulate") {
+    firstSeed.valueAsNumber = shared.firstSeed;
+    seeds.valueAsNumber = shared.seeds;
+    simulate({ hasTrace });
+    return;
+  }
+  const offered = [...limit.options].find(({ value }) => Number(value) === shared?.maxStates);
+  if (offered) offered.selected = true;
+  check({ hasTrace });
 }
 
-/**
- * Ends the search and removes its verdict, which must never stand beside another description.
- * @param {string} reason
- */
-function forget(reason) {
+/** Ends the search and removes all its results, which must never stand beside another description. */
+function forget() {
   generation += 1;
+  shownSearch = undefined;
   engine.cancel();
   running.hidden = true;
   hideFix();
-  findings.replaceChildren();
-  cautions.replaceChildren();
-  coverage.replaceChildren();
-  showVerdict(verdict, "none", "Not checked.", reason);
+  closeTrace();
+  clearFindings();
+  showVerdict(verdict, "none", "Not checked.", "Edit the description to match your code, then press Check.");
 }
 
-/** @param {Fix} [fix] The edit that has led to this check. */
-function check(fix) {
-  const max_states = Number(limit.value);
-  return search({ fix }, (description, onUpdate) =>
-    engine.ask("check", { description, max_states }, onUpdate),
-  );
+/**
+ * @typedef {object} Occasion What has led to a search.
+ * @property {Fix} [fix] The edit that was applied before it.
+ * @property {Finding[]} [earlier] The findings before that edit.
+ * @property {boolean} [hasTrace] Whether the caller shows a trace of its own.
+ */
+
+/** @param {Occasion} [occasion] */
+function check(occasion = {}) {
+  return search({ kind: "check", maxStates: Number(limit.value) }, occasion);
+}
+
+/** @param {Occasion} [occasion] */
+function simulate(occasion = {}) {
+  if (!firstSeed.reportValidity() || !seeds.reportValidity()) return;
+  return search({ kind: "simulate", firstSeed: firstSeed.valueAsNumber, seeds: seeds.valueAsNumber }, occasion);
 }
 
 /** @param {Fix} fix */
 function applyFix(fix) {
-  editor.value = fix.after;
-  library.value = "";
+  const earlier = shownFindings();
+  drafts.replace(fix.after, "visitor");
   verdict.focus();
-  check(fix);
+  check({ fix, earlier });
 }
 
-function simulate() {
-  if (!firstSeed.reportValidity() || !seeds.reportValidity()) return;
-  const from = firstSeed.valueAsNumber;
-  const count = seeds.valueAsNumber;
-  return search({ seedCount: count }, (description, onUpdate) =>
-    engine.ask("simulate", { description, from, to: from + count }, onUpdate),
-  );
+/**
+ * @param {Search} settings
+ * @param {(reply: Reply) => void} onUpdate
+ */
+function ask(settings, onUpdate) {
+  const description = editor.text;
+  if (settings.kind === "check") {
+    return engine.ask("check", { description, max_states: settings.maxStates }, onUpdate);
+  }
+  const from = settings.firstSeed;
+  return engine.ask("simulate", { description, from, to: from + settings.seeds }, onUpdate);
 }
 
 /**
  * Runs the checker or the simulator, and shows what it finds as soon as it does.
- * @param {{seedCount?: number, fix?: Fix | undefined}} occasion `seedCount` is only for the simulator.
- * @param {(description: string, onUpdate: (reply: Reply) => void) => Promise<Outcome>} ask
+ * @param {Search} settings
+ * @param {Occasion} occasion
  */
-async function search({ seedCount, fix }, ask) {
-  const earlier = listed;
-  forget("");
-  if (fix) {
-    showFix(fix, "One line is changed.", "The check will tell whether that helps.");
-    openFinding(fix.finding, { title: "Before the fix", description: fix.before, lead: [] });
-  } else {
-    closeTrace();
-  }
+async function search(settings, { fix, earlier = [], hasTrace = false }) {
+  forget();
+  shownSearch = settings;
+  if (fix) showFix(fix, "One line is changed.", "The check will tell whether that helps.");
   const own = generation;
-  const description = editor.value;
+  const seedCount = settings.kind === "simulate" ? settings.seeds : undefined;
   showVerdict(verdict, "running", seedCount ? "Simulating…" : "Checking…", "No verdict yet.");
   running.hidden = false;
   progress.removeAttribute("value");
@@ -134,23 +129,21 @@ async function search({ seedCount, fix }, ask) {
 
   /** @type {Outcome | undefined} */
   let known;
-  /** @type {Finding | undefined} */
-  let opened;
-  /** @param {Outcome} outcome */
-  const update = (outcome) => {
+  /** @type {(outcome: Outcome, isFinal: boolean) => void} */
+  const update = (outcome, isFinal) => {
     known = outcome;
-    showFindings(outcome, description);
+    showFindings(outcome, isFinal);
     const worst = outcome.findings[0];
-    if (worst?.severity === "error" && !opened) {
-      opened = worst;
-      openFinding(worst, originOf(worst, description));
+    if (worst?.severity === "error" && !hasTrace) {
+      hasTrace = true;
+      openFinding(worst);
     }
   };
   try {
-    const outcome = await ask(description, (reply) => {
+    const outcome = await ask(settings, (reply) => {
       // After a fix, other failures wait until it is known what the fix has done.
       if (reply.partial && fix) known = reply.partial;
-      else if (reply.partial) update(reply.partial);
+      else if (reply.partial) update(reply.partial, false);
       if (reply.partial?.status === "fails" && !fix) {
         showVerdict(verdict, "running-fails", "Fails.", reply.partial.lock);
       }
@@ -160,22 +153,25 @@ async function search({ seedCount, fix }, ask) {
       const done = counted(count, seedCount ? "seed" : "state");
       progressText.textContent = task === "seeds" ? done : `${done}: ${task}`;
     });
-    update(outcome);
+    update(outcome, true);
     showVerdict(verdict, outcome.status, ...conclusion(outcome, seedCount));
     if (fix) concludeFix(fix, outcome, earlier);
   } catch (error) {
     if (own !== generation) return;
-    if (known) update(known);
+    if (known) update(known, false);
     if (fix) showFix(fix, "One line is changed.", "Whether that helps is not known.");
     const reason = error instanceof Cancelled ? "The search was cancelled" : messageOf(error);
     if (known?.status === "fails") {
       showVerdict(verdict, "fails", "Fails.", `${reason}, so more violations may be missing.`);
     } else if (error instanceof Cancelled) {
       showVerdict(verdict, "incomplete", "No verdict.", `${reason}, so violations may be missing.`);
+    } else if (error instanceof DownloadFailed) {
+      const button = seedCount ? "Simulate" : "Check";
+      showVerdict(verdict, "error", "No verdict.", `${capitalised(reason)}. Press ${button} to try again.`);
     } else {
       showVerdict(verdict, "error", "No verdict.", reason);
     }
-    if (error instanceof EngineError && error.line !== null) selectLine(error.line);
+    if (error instanceof EngineError && error.line !== null) editor.showError(error.line);
   }
   if (document.activeElement === cancel) verdict.focus();
   running.hidden = true;
@@ -236,112 +232,12 @@ function waysOn() {
 }
 
 /**
- * @param {Outcome} outcome
- * @param {string} description
- */
-function showFindings(outcome, description) {
-  // An unchanged finding keeps its node, and so the focus.
-  const existing = new Map([...findings.children].map((item) => [item.id, item]));
-  listed = outcome.findings.filter(({ severity }) => severity !== "harmless");
-  listed.forEach((finding, index) => {
-    const item = existing.get(idOf(finding)) ?? findingItem(finding, description);
-    const place = findings.children[index] ?? null;
-    if (place !== item) findings.insertBefore(item, place);
-  });
-
-  const risks = outcome.cautions.map(({ text }) => element("li", {}, `${capitalised(text)}.`));
-  cautions.replaceChildren(
-    ...(risks.length > 0 ? [element("h2", {}, "Outside this check"), element("ul", {}, ...risks)] : []),
-  );
-
-  const searches = outcome.searches.map(({ name, states, truncated }) => {
-    return `Searched ${name}: ${counted(states, "state")}${truncated ? ", TRUNCATED" : ""}.`;
-  });
-  const harmless = outcome.findings.filter(({ severity }) => severity === "harmless");
-  const lines = [
-    ...searches,
-    ...outcome.scope,
-    ...harmless.map(({ sentence, failure }) => `Harmless by itself: ${sentence} [${failure}]`),
-    ...(outcome.digest ? [`Digest of the runs: ${outcome.digest}.`] : []),
-  ];
-  coverage.replaceChildren(
-    element("h2", {}, "What this covers"),
-    element("ul", {}, ...lines.map((line) => element("li", {}, line))),
-  );
-}
-
-/**
- * Two findings can have one failure. Their sentences then differ.
  * @param {Finding} finding
- */
-function idOf({ sentence }) {
-  return `finding-${sentence.replaceAll(" ", "-")}`;
-}
-
-/**
- * @param {Finding} finding
- * @param {string} description
- */
-function findingItem(finding, description) {
-  const show = async () => {
-    await openFinding(finding, originOf(finding, description));
-    byId("trace", HTMLElement).scrollIntoView();
-    byId("step", HTMLInputElement).focus({ preventScroll: true });
-  };
-  const actions = element(
-    "div",
-    { className: "row" },
-    fixButton(finding, description, ""),
-    finding.trace === null
-      ? element("p", { className: "muted" }, "Its steps lie beyond the limit of states.")
-      : element("button", { onclick: show }, "Show the steps"),
-  );
-  return element("li", { id: idOf(finding) }, describeFailure(finding.severity, finding), actions);
-}
-
-/**
- * @param {Finding} finding
- * @param {string} description
  * @param {string} className
  */
-function fixButton(finding, description, className) {
-  const fix = fixFor(finding, description);
+function fixButton(finding, className) {
+  const fix = fixFor(finding, editor.text);
   return fix ? element("button", { className, onclick: () => applyFix(fix) }, "Apply the fix") : null;
-}
-
-/**
- * What stands above the trace of a finding.
- * @param {Finding} finding
- * @param {string} description
- * @returns {Origin}
- */
-function originOf(finding, description) {
-  const button = fixButton(finding, description, "primary");
-  const lead = [describeFailure(finding.severity, finding), ...(button ? [button] : [])];
-  return { title: "How it happens", description, lead };
-}
-
-/**
- * @param {Finding} finding
- * @param {Origin} origin
- */
-async function openFinding({ trace, failure }, origin) {
-  if (!trace) return closeTrace();
-  try {
-    await openTrace(trace, origin);
-  } catch (error) {
-    if (error instanceof Cancelled) return;
-    closeTrace();
-    findings.append(element("li", {}, `The steps of ${failure} cannot be shown: ${messageOf(error)}`));
-  }
-}
-
-/** @param {number} line Counted from 1. */
-function selectLine(line) {
-  const lines = editor.value.split("\n");
-  const start = lines.slice(0, line - 1).reduce((sum, text) => sum + text.length + 1, 0);
-  editor.focus({ preventScroll: true });
-  editor.setSelectionRange(start, start + (lines[line - 1]?.length ?? 0));
 }
 
 /** @param {() => unknown} start */
@@ -353,16 +249,10 @@ function startVisibly(start) {
 byId("check", HTMLButtonElement).onclick = () => startVisibly(check);
 byId("simulate", HTMLButtonElement).onclick = () => startVisibly(simulate);
 cancel.onclick = () => engine.cancel();
-library.onchange = () => {
-  editor.value = templates.get(library.value) ?? editor.value;
-  closeTrace();
-  forget("Edit the description to match your code, then press Check.");
-};
-editor.oninput = () => {
-  library.value = "";
-  closeTrace();
-  forget("The description has changed; press Check.");
-};
-editor.addEventListener("keydown", (event) => {
+byId("share", HTMLButtonElement).onclick = () => share({ search: shownSearch, ...shownSteps() });
+byId("description", HTMLElement).addEventListener("keydown", (event) => {
   if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) startVisibly(check);
 });
+offerFixes(fixButton);
+onChange(forget);
+forget();

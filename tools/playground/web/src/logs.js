@@ -1,6 +1,8 @@
 // Pasted MONITOR logs, and what they show.
 
 import { byId, capitalised, element, messageOf, pointAt, showVerdict } from "./dom.js";
+import { Drafts } from "./drafts.js";
+import { Editor } from "./editor.js";
 import { Cancelled, Engine } from "./engine.js";
 import { describeFailure } from "./failure.js";
 
@@ -17,15 +19,40 @@ const findings = byId("log-findings", HTMLElement);
 const timeline = byId("timeline", HTMLImageElement);
 
 const engine = new Engine();
+const drafts = new Drafts("leasehold.logs", { logs: [""], keys: "" }, byId("log-drafts", HTMLElement), showInput);
+/** @type {Editor[]} One for the log of each server. */
+let editors = [];
 
-function addField() {
+/** @param {string} log */
+function addField(log) {
   // A spell checker may send text to its vendor.
-  const field = element("textarea", { rows: 10, wrap: "off", spellcheck: false, oninput: forget });
+  const field = element("textarea", { rows: 10, wrap: "off", spellcheck: false, oninput: recordEdit });
   field.autocomplete = "off";
   field.placeholder = '1700000000.000001 [0 10.0.0.1:50000] "SET" "lock:a" "token" "NX" "PX" "8000"';
   fields.append(element("label", {}, `Log of server ${fields.children.length + 1}`, field));
+  const editor = new Editor(field);
+  editor.text = log;
+  editors.push(editor);
   addServer.hidden = fields.children.length >= MAX_SERVERS;
   return field;
+}
+
+function enteredLogs() {
+  return editors.map((editor) => editor.text);
+}
+
+function recordEdit() {
+  drafts.edit({ logs: enteredLogs(), keys: keys.value });
+  forget();
+}
+
+/** @param {{logs: string[], keys: string}} input */
+function showInput(input) {
+  fields.replaceChildren();
+  editors = [];
+  for (const log of input.logs) addField(log);
+  keys.value = input.keys;
+  forget();
 }
 
 /** Ends the diagnosis and removes its verdict, which must never stand beside other logs. */
@@ -33,12 +60,13 @@ function forget() {
   engine.cancel();
   cancel.hidden = timeline.hidden = true;
   findings.replaceChildren();
+  for (const editor of editors) editor.unmark();
   showVerdict(verdict, "none", "Not checked.", "Paste a log, then press Diagnose.");
 }
 
 async function diagnose() {
   forget();
-  const logs = [...fields.querySelectorAll("textarea")].map((field) => field.value);
+  const logs = enteredLogs();
   // A field that was added by mistake would count as a server, and so change the majority.
   while (logs.length > 1 && !logs.at(-1)?.trim()) logs.pop();
   showVerdict(verdict, "running", "Reading…", "No verdict yet.");
@@ -48,6 +76,8 @@ async function diagnose() {
   } catch (error) {
     if (error instanceof Cancelled) return;
     showVerdict(verdict, "error", "No verdict.", messageOf(error));
+    const [, log, line] = /^log (\d+): line (\d+):/.exec(messageOf(error)) ?? [];
+    editors[Number(log) - 1]?.showError(Number(line));
   }
   cancel.hidden = true;
   verdict.scrollIntoView({ block: "nearest" });
@@ -95,16 +125,17 @@ function findingItem(finding) {
 
 async function showExample() {
   const text = await new Engine().ask("example", {});
-  fields.replaceChildren();
-  addField().value = text;
-  keys.value = "";
+  drafts.replace({ logs: [text], keys: "" }, "example");
   await diagnose();
 }
 
 byId("diagnose", HTMLButtonElement).onclick = diagnose;
 byId("example", HTMLButtonElement).onclick = () =>
-  showExample().catch((error) => showVerdict(verdict, "error", "No verdict.", messageOf(error)));
-addServer.onclick = () => addField().focus();
-cancel.onclick = keys.oninput = forget;
-addField();
-forget();
+  showExample().catch((error) => {
+    forget();
+    showVerdict(verdict, "error", "No example.", messageOf(error));
+  });
+addServer.onclick = () => addField("").focus();
+cancel.onclick = forget;
+keys.oninput = recordEdit;
+showInput(drafts.content);

@@ -1,17 +1,15 @@
-// Steps through a trace on its diagram, continues it with other steps, and shares it.
+// Steps through a trace on its diagram, and continues it with other steps.
 
 import { byId, element, messageOf, pointAt } from "./dom.js";
 import { Cancelled, Engine } from "./engine.js";
-import { describeFailure } from "./failure.js";
-import { encode } from "./link.js";
+import { hideLink } from "./share.js";
 
-/** @import { Choice, Origin, View } from "./types.js" */
-/** @typedef {Origin & {view: View, step: number}} Shown */
+/** @import { Choice, View } from "./types.js" */
+/** @typedef {{title: string, view: View, step: number}} Shown */
 
 const section = byId("trace", HTMLElement);
-const lead = byId("lead", HTMLElement);
 const legend = byId("legend", HTMLElement);
-const title = byId("trace-title", HTMLElement);
+const heading = byId("trace-title", HTMLElement);
 const slider = byId("step", HTMLInputElement);
 const current = byId("current", HTMLElement);
 const state = byId("state", HTMLElement);
@@ -22,7 +20,6 @@ const cursor = byId("cursor", HTMLElement);
 const branch = byId("branch", HTMLDetailsElement);
 const choiceList = byId("choices", HTMLElement);
 const undo = byId("undo", HTMLButtonElement);
-const link = byId("link", HTMLInputElement);
 const message = byId("trace-message", HTMLElement);
 
 const viewer = new Engine();
@@ -32,25 +29,40 @@ const chooser = new Engine();
 let shown;
 /** @type {Shown[]} What was shown before each branch. */
 let earlier = [];
+/** @type {(view: View) => void} */
+let announceTrace = () => {};
+
+/**
+ * Sets the function that is told of each trace that is shown.
+ * @param {(view: View) => void} listener
+ */
+export function onTraceShown(listener) {
+  announceTrace = listener;
+}
+
+/** The trace that is shown and its current step, as a link has them. */
+export function shownSteps() {
+  return shown && { trace: shown.view.bare, step: shown.step };
+}
 
 /**
  * Replays a trace and shows it.
  * @param {string} trace
- * @param {Origin} origin
+ * @param {string} title
+ * @param {number} [step] By default, the last.
  */
-export async function openTrace(trace, origin) {
-  // The buttons of the old trace are for another description.
-  lead.replaceChildren();
-  showTrace(await viewer.ask("view", { trace }), origin);
+export async function openTrace(trace, title, step) {
+  showTrace(await viewer.ask("view", { trace }), title, step);
 }
 
 /**
  * @param {View} view
- * @param {Origin} origin
+ * @param {string} title
+ * @param {number} [step]
  */
-export function showTrace(view, origin) {
+export function showTrace(view, title, step = view.steps.length) {
   earlier = [];
-  show({ ...origin, view, step: origin.step ?? view.steps.length });
+  show({ title, view, step });
   // On a narrow screen, the lanes matter more than the margin with the numbers of steps.
   viewport.scrollLeft = viewport.clientWidth < 600 ? 95 : 0;
 }
@@ -61,6 +73,7 @@ export function closeTrace() {
   chooser.cancel();
   shown = undefined;
   section.hidden = true;
+  hideLink();
 }
 
 /** @param {Shown} next */
@@ -68,8 +81,8 @@ function show(next) {
   shown = next;
   const { view } = next;
   section.hidden = false;
-  lead.replaceChildren(...(next.lead ?? (view.failure ? [describeFailure("error", view.failure)] : [])));
-  title.textContent = next.title;
+  announceTrace(view);
+  heading.textContent = next.title;
   undo.hidden = earlier.length === 0;
   slider.max = String(view.steps.length);
   pointAt(diagram, view.svg, "image/svg+xml");
@@ -99,7 +112,7 @@ function goTo(wanted) {
   slider.value = String(shown.step);
   slider.setAttribute("aria-valuetext", position);
   const failures = step?.failures ?? [];
-  const isExplainedAbove = lead.hasChildNodes() && failures.some(([id]) => id === failure?.failure);
+  const isExplainedAbove = failures.some(([id]) => id === failure?.failure);
   const words = failures.map(([id, sentence]) => `${sentence} [${id}]`).join(" ");
   current.replaceChildren(
     element("strong", {}, `${position}: `),
@@ -107,7 +120,7 @@ function goTo(wanted) {
     element("span", { className: "violation" }, isExplainedAbove ? "This is the failure." : words),
   );
   state.textContent = step ? describeState(step.state) : "";
-  link.hidden = true;
+  hideLink();
   message.textContent = "";
 
   const start = steps[0]?.row[0] ?? size[1];
@@ -177,23 +190,7 @@ async function take(choice) {
   const before = { ...shown };
   const view = await viewer.ask("view", { trace: choice.trace });
   earlier.push(before);
-  show({ ...before, title: "Your own trace", lead: undefined, view, step: view.steps.length });
-}
-
-async function share() {
-  if (!shown) return;
-  const { description, view, step } = shown;
-  link.value = new URL(await encode({ description, trace: view.bare, step }), location.href).href;
-  link.hidden = false;
-  link.focus();
-  link.select();
-  const contents = "It contains the trace and the description.";
-  try {
-    await navigator.clipboard.writeText(link.value);
-    message.textContent = `The link is copied. ${contents}`;
-  } catch {
-    message.textContent = `Copy this link. ${contents}`;
-  }
+  show({ title: "Your own trace", view, step: view.steps.length });
 }
 
 /** @param {number} by */
@@ -203,7 +200,6 @@ byId("first", HTMLButtonElement).onclick = () => move(-Infinity);
 byId("back", HTMLButtonElement).onclick = () => move(-1);
 byId("next", HTMLButtonElement).onclick = () => move(1);
 byId("last", HTMLButtonElement).onclick = () => move(Infinity);
-byId("share", HTMLButtonElement).onclick = () => share().catch(report);
 slider.oninput = () => goTo(slider.valueAsNumber);
 branch.ontoggle = listChoices;
 undo.onclick = () => {

@@ -103,20 +103,17 @@ export interface Opening {
   view: View;
 }
 
-/** Where a trace comes from. */
-export interface Origin {
-  title: string;
-  description: string;
-  /** What stands above it; by default, its own failure. */
-  lead?: HTMLElement[] | undefined;
-  /** By default, the last. */
-  step?: number;
-}
+/** Where a text in an editor comes from. An edit or a fix makes it the visitor's. */
+export type Source = "example" | "link" | "visitor";
+
+/** The settings of Check or of Simulate. */
+export type Search =
+  | { kind: "check"; maxStates: number }
+  | { kind: "simulate"; firstSeed: number; seeds: number };
 
 /** An edit of one line of a description, meant to remove a finding. */
 export interface Fix {
   finding: Finding;
-  before: string;
   after: string;
   /** Counted from 1. */
   line: number;
@@ -127,6 +124,8 @@ export interface Fix {
 /** What a link contains. */
 export interface Shared {
   description: string;
-  trace: string;
-  step: number;
+  /** What the sender has run. Without it, the page checks the description. */
+  search?: Search;
+  trace?: string;
+  step?: number;
 }

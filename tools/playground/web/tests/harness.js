@@ -55,8 +55,9 @@ export async function open(test, url = address, width = 1400) {
   /** @type {string[]} */
   const problems = [];
   page.on("pageerror", (error) => problems.push(error.message));
+  const { origin } = new URL(url.startsWith("http") ? url : address);
   page.on("request", (request) => {
-    const isOwn = new URL(request.url()).origin === new URL(address).origin;
+    const isOwn = new URL(request.url()).origin === origin;
     if (!isOwn && !request.url().startsWith("data:")) problems.push(request.url());
   });
   test.after(async () => {

@@ -2,70 +2,15 @@
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { deflateSync } from "node:zlib";
 import { address, native, open, requests, stop } from "./harness.js";
+import { ask, BUGGY, FIXED, linkTo, openWith, press, sees, sharedLink, status, text } from "./visitor.js";
 
-/** @import { Page } from "playwright-core" */
-/** @import { Outcome, Requests, Results } from "../src/types.js" */
+/** @import { Outcome } from "../src/types.js" */
 
 after(stop);
 
-const FIXED = `library = "go-redsync"
-ttl = "8s"
-renew_every = "2s"
-[lifecycle]
-stop = ["cancel", "join", "release"]
-work_ends = "at_expiry"
-[options]
-tries = 1
-`;
-const BUGGY = FIXED.replace('"join", ', "").replace("at_expiry", "never").replace("tries = 1", "");
 const LARGE = `faults = ["pause", "crash"]\n${FIXED}`;
 const MARKUP = "<img src=x onerror=alert(1)></text><script>alert(2)</script>";
-
-/** @type {(page: Page, name: string) => Promise<void>} */
-const press = (page, name) => page.getByRole("button", { name, exact: true }).first().click();
-/** @type {(page: Page, selector: string) => Promise<string>} */
-const text = async (page, selector) => (await page.textContent(selector)) ?? "";
-/** @type {(page: Page, selector: string, hasText: string | RegExp) => Promise<void>} */
-const sees = (page, selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
-/** @type {(shared: unknown) => string} */
-const linkTo = (shared) =>
-  `${address}#1.${deflateSync(JSON.stringify(shared)).toString("base64url")}`;
-
-/**
- * Waits for the end of a search, and returns its status.
- * @param {Page} page
- */
-function status(page, id = "verdict") {
-  const ended = `#${id}[data-status]:not([data-status^="running"], [data-status="none"])`;
-  return page.locator(ended).getAttribute("data-status");
-}
-
-/**
- * Opens the page, and replaces the description.
- * @param {import("node:test").TestContext} context
- * @param {string} description
- */
-async function openWith(context, description) {
-  const page = await open(context);
-  await page.fill("#description", description);
-  await page.waitForSelector('#library option[value="rslock"]', { state: "attached" });
-  return page;
-}
-
-/**
- * Sends a request to the page's engine.
- * @template {keyof Requests} Kind
- * @param {Page} page
- * @param {Kind} kind
- * @param {Requests[Kind]} body
- * @returns {Promise<Results[Kind]>}
- */
-function ask(page, kind, body) {
-  const engine = `import("./engine.js").then(({ Engine }) => (globalThis.engine ??= new Engine()))`;
-  return page.evaluate(`${engine}.then((it) => it.ask(...${JSON.stringify([kind, body])}))`);
-}
 
 /**
  * Asserts that the program has the same verdict and findings, and saves the same traces.
@@ -89,6 +34,19 @@ async function assertSame(outcome, expected, read) {
     if (["error", "warning"].includes(finding.severity)) {
       assert.equal(finding.trace, await read(theirs.trace_file));
     }
+  }
+}
+
+/**
+ * The page recognises the steps of a finding by their text, also after they have been in a link.
+ * @param {import("playwright-core").Page} page
+ * @param {Outcome} outcome
+ */
+async function assertReplaysToSameText(page, { findings }) {
+  for (const { trace } of findings) {
+    if (trace === null) continue;
+    const { bare } = await ask(page, "view", { trace });
+    assert.equal((await ask(page, "view", { trace: bare })).text, trace);
   }
 }
 
@@ -136,8 +94,7 @@ test("each fix shows what changed and what remains, and only all three pass", as
   await sees(page, "#lead", "works_after_expiry");
   await press(page, "Apply the fix");
   assert.equal(await status(page), "passes");
-  await sees(page, "#trace-title", "Before the fix");
-  assert.ok(await page.isVisible("#diagram"));
+  assert.ok(await page.isHidden("#trace"));
 
   await page.locator("#description").press("x");
   assert.equal(await page.getAttribute("#verdict", "data-status"), "none");
@@ -162,6 +119,7 @@ test("the checker's verdicts, states and traces equal the native ones", async (c
     ]);
     const expected = JSON.parse(output).files[0];
     await assertSame(outcome, expected, read);
+    await assertReplaysToSameText(page, outcome);
     /** @type {(it: Outcome["searches"][number]) => unknown} */
     const brief = ({ name, states, truncated }) => [name, states, truncated];
     assert.deepEqual(outcome.searches.map(brief), expected.searches.map(brief));
@@ -179,6 +137,7 @@ test("the simulator's verdicts, digests and traces equal the native ones", async
       native(args, { "lock.toml": description }),
     ]);
     await assertSame(outcome, JSON.parse(output), read);
+    await assertReplaysToSameText(page, outcome);
     assert.equal(outcome.digest, JSON.parse(output).digest_hex);
   }
   await page.fill("#seeds", "300");
@@ -256,19 +215,17 @@ test("a trace continues with other steps and faults, and the program replays it"
   assert.equal(await text(page, "#trace-text"), bugTrace);
 });
 
-test("a link opens the same trace at the same step, without a verdict", async (context) => {
+test("a link opens the same trace at the same step, and checks its description", async (context) => {
   const page = await open(context, bugLink);
   await press(page, "Back");
-  await press(page, "Share as link");
-  await page.waitForSelector("#link");
-  const link = await page.inputValue("#link");
+  const link = await sharedLink(page);
   assert.ok(link.length < 1_000);
 
   const other = await open(context, link);
+  assert.equal(await status(other), "fails");
   await sees(other, "#current", "Step 10 of 11");
   assert.equal(await text(other, "#trace-text"), bugTrace);
   assert.equal(await other.inputValue("#description"), BUGGY);
-  assert.equal(await other.getAttribute("#verdict", "data-status"), "none");
 });
 
 test("a broken or oversized link gets a message", async (context) => {
@@ -281,7 +238,8 @@ test("a broken or oversized link gets a message", async (context) => {
     [`${address}#1.%%%`, /damaged/],
     [withTrace(" ".repeat(5_000_000)), /too large/],
     [linkTo(null), /damaged/],
-    [`${address}#2.abc`, /this version/],
+    [`${address}#3.abc`, /this version/],
+    [linkTo({ description: "", search: { kind: "simulate", seeds: "many" } }, 2), /damaged/],
     [withTrace(MARKUP), /not a trace/],
     [withTrace(bugTrace.replace("start c0", "stop c0")), /not enabled/],
   ];
