@@ -30,11 +30,11 @@ pub struct SweepCell {
 pub enum Expected {
     /// Every property holds.
     Holds,
-    /// Window exclusion breaks.
+    /// The lock has two holders.
     Breaks,
     /// Every property holds, and the longest release takes this many ticks.
     HoldsFor(Span),
-    /// Whether window exclusion holds. No other property is searched.
+    /// Whether the lock never has two holders. No other property is searched.
     Exclusion(bool),
 }
 
