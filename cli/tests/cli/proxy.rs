@@ -166,7 +166,7 @@ fn the_servers_of_redlock_are_recorded_with_equal_hashes_and_without_secrets() {
 fn a_recording_can_be_read_while_it_grows_and_after_sigkill() {
     let server = Server::start();
     let folder = tempfile::tempdir().unwrap();
-    let options = ["--seed", "7", "--save", folder.path().to_str().unwrap()];
+    let options = ["--seed", "7", "--key", "lock:*", "--save", folder.path().to_str().unwrap()];
     let mut proxy = Proxy::start(&server.url(), &options);
     ask(&proxy.url, "SET lock:1 token-0123456789 NX PX 60000");
     let read = || std::fs::read_to_string(folder.path().join("node0.log")).unwrap();

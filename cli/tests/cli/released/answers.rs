@@ -24,7 +24,10 @@ pub(super) fn readings(list: &Stored<'_>) {
     for reading in list.json().as_array().unwrap() {
         let line = reading["command"].as_str().unwrap();
         eprintln!("  {line}");
-        let (code, output) = list.ask(line);
+        // The names of possible locks are shown only on request.
+        let has_hidden_names = reading["output"]["possible_findings"].get(0).is_some();
+        let option = if has_hidden_names { " --show-tokens" } else { "" };
+        let (code, output) = list.ask(&format!("{line}{option}"));
         assert_eq!(reading["code"], code, "{output}");
         assert_read(&reading["output"], &output);
     }
