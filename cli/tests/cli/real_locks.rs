@@ -144,7 +144,8 @@ fn two_holders_on_several_servers_are_found_without_rivals() {
 #[test]
 #[ignore = "slow"]
 fn the_remedies_for_work_that_waits_give_a_file_that_passes() {
-    let remedy = "work_ends = \"at_expiry\", and work_during_renewal = \"runs\" in [calls]";
+    let remedy =
+        "work_ends = \"at_expiry\" in [lifecycle], and work_during_renewal = \"runs\" in [calls]";
     let folder = Folder::with("lock.toml", WAITING);
     folder.expect("check lock.toml", 1, remedy);
 

@@ -125,7 +125,7 @@ impl Description {
         if let Some(function) = self.runs_work() {
             return Some(format!(
                 "Or let your storage check fencing tokens. {} cannot end the work earlier; for that, \
-                 renew in a task of your own. In the description: [lifecycle], and margin in [clocks]",
+                 renew in a task of your own. In the file: [lifecycle], and margin in [clocks]",
                 function.name
             ));
         }
@@ -145,7 +145,7 @@ impl Description {
         fields.push(field("margin", needed_margin(skew, ttl)) + " in [clocks]");
         Some(format!(
             "Or end each lease early enough to cover the clock skew, or let your storage check \
-             fencing tokens. In the description: {}",
+             fencing tokens. In the file: {}",
             fields.join(", ")
         ))
     }

@@ -43,10 +43,10 @@ pub fn remedy(
             format!("In this library, {advice}.")
         }
         (LockFailure::DeletedByLateCleanup, ..) if scope.tasks().library.is_some() => {
-            "In the description: retries = \"none\" in [calls]".to_owned()
+            "In the file: retries = \"none\" in [calls]".to_owned()
         }
         (LockFailure::DeletedByLateCleanup, _, Some(advice)) => {
-            format!("With this library, {advice}. In the description: tries = 1 in [options]")
+            format!("With this library, {advice}. In the file: tries = 1 in [options]")
         }
         _ => match change(property.for_real_clients(), named, scope, trace) {
             Some(change) => change.to_owned(),
@@ -87,52 +87,50 @@ fn change(
     let change = match property {
         _ if named.cause == Some(LockFailure::ClockJumped) => {
             "Or end each lease early enough to cover the clock skew, or let your storage check \
-             fencing tokens. In the description: margin in [clocks]"
+             fencing tokens. In the file: margin in [clocks]"
         }
         _ if has_lost_data && scope.settings().faults.failovers > 0 => {
             "Here a replica took over without the lock: lock on independent servers, wait for all \
              replicas, or let your storage check fencing tokens."
         }
         _ if has_lost_data && is_ours => {
-            "With this library, turn on the restart guard at all clients. In the description: \
+            "With this library, turn on the restart guard at all clients. In the file: \
              restart_guard = true in [options]"
         }
-        _ if has_lost_data => {
-            "In the description, that turns the fault \"amnesia\" into \"crash\"."
-        }
+        _ if has_lost_data => "In the file, that turns the fault \"amnesia\" into \"crash\".",
         // The cause that the trace shows comes before any other weakness of the lock.
         _ if named.cause == Some(LockFailure::ReleasedByFailedRenewal)
             && scope.tasks().library.is_some() =>
         {
-            "In the description: renewal_releases = \"never\" in [calls]"
+            "In the file: renewal_releases = \"never\" in [calls]"
         }
         _ if named.cause == Some(LockFailure::ReleasedByFailedRenewal) => {
             "This library's function `using` does no work during a renewal. To check that, remove \
              [lifecycle] and renew_every."
         }
         _ if changes_others && (calls.renews_any_value || calls.releases_any_value) => {
-            "In the description: token = \"unique\" and renewal = \"compare\" and release = \"compare\" in \
+            "In the file: token = \"unique\" and renewal = \"compare\" and release = \"compare\" in \
              [options]"
         }
         _ if changes_others && calls.reads_before_release => {
-            "The key can change between GET and DEL. In the description: release = \"compare\" in [options]"
+            "The key can change between GET and DEL. In the file: release = \"compare\" in [options]"
         }
         Property::WorkExclusion if is_ours => {
             "Run the work in with_lock, or end it when the guard's lost() returns. In the \
-             description: work_ends = \"at_expiry\" in [lifecycle]"
+             file: work_ends = \"at_expiry\" in [lifecycle]"
         }
         // A file cannot have at_expiry together with work that waits.
         Property::WorkExclusion if is_described_as_waiting => {
             "Waiting for each renewal is not enough, because a slow reply or a pause delays the next \
-             one. In the description: work_ends = \"at_expiry\" in [lifecycle], and \
+             one. In the file: work_ends = \"at_expiry\" in [lifecycle], and \
              work_during_renewal = \"runs\" in [calls]"
         }
-        Property::WorkExclusion => "In the description: work_ends = \"at_expiry\" in [lifecycle]",
+        Property::WorkExclusion => "In the file: work_ends = \"at_expiry\" in [lifecycle]",
         Property::Residue if calls.sets_ttl_separately => {
-            "In the description: acquire = \"set_nx_px\" in [options]"
+            "In the file: acquire = \"set_nx_px\" in [options]"
         }
         Property::NoRevival if calls.cancel_abandons_renewal => {
-            "Also renew only a key that exists. In the description: cancel = \"waits\" and renewal = \
+            "Also renew only a key that exists. In the file: cancel = \"waits\" and renewal = \
              \"compare\" in [options]"
         }
         Property::NoStrayMessage
@@ -142,33 +140,33 @@ fn change(
         | Property::RenewerEnds
         | Property::TimelyRecovery
         | Property::StopEnds => {
-            "In the description: stop = [\"cancel\", \"join\", \"release\"] in [lifecycle]"
+            "In the file: stop = [\"cancel\", \"join\", \"release\"] in [lifecycle]"
         }
-        Property::BoundedStop => "In the description, that is command in [timeouts].",
+        Property::BoundedStop => "In the file, that is command in [timeouts].",
         Property::NoOrphan if !is_ours => {
             "If your library does neither, let other clients keep trying for longer than one TTL."
         }
         Property::Continuity if scope.config.extend() == Extend::TouchOrSet => {
-            "Or renew only a key that exists. In the description: turn set_nx_on_extend off, or set \
+            "Or renew only a key that exists. In the file: turn set_nx_on_extend off, or set \
              renewal = \"compare\" in [options]"
         }
         Property::NoZombie if scope.config.extend() == Extend::TouchOrSet => {
-            "In the description: turn set_nx_on_extend off, or set renewal = \"compare\" in [options]"
+            "In the file: turn set_nx_on_extend off, or set renewal = \"compare\" in [options]"
         }
         Property::NoAbandonedRenewer => {
             "Release a lock that is granted after its caller has left. Wait for that grant, because an \
-             earlier release can overtake it. In the description: on_cancel = \"releases\" in [calls]"
+             earlier release can overtake it. In the file: on_cancel = \"releases\" in [calls]"
         }
         Property::MajoritySuffices if !is_ours => {
-            "In the description: command in [timeouts], or acquire_waits_for = \"majority\" and \
+            "In the file: command in [timeouts], or acquire_waits_for = \"majority\" and \
              renewal_waits_for = \"majority\" in [calls]"
         }
         Property::RenewalsRetried if scope.tasks().on_error.is_some() => {
-            "In the description: on_failure = \"stop\" and on_error = \"stop\" in [lifecycle]; \"continue\" \
+            "In the file: on_failure = \"stop\" and on_error = \"stop\" in [lifecycle]; \"continue\" \
              works too"
         }
         Property::RenewalsRetried if scope.is_custom() => {
-            "In the description: on_failure = \"stop\" in [lifecycle]; \"continue\" works too"
+            "In the file: on_failure = \"stop\" in [lifecycle]; \"continue\" works too"
         }
         _ => return None,
     };

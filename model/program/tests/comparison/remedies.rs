@@ -8,7 +8,7 @@ use crate::file::{CHANGES, File};
 
 /// The file with each `name = value` of a remedy. `None` if that names no field.
 fn with_remedy(file: &File, remedy: &str) -> Option<File> {
-    let (_, advice) = remedy.split_once("In the description")?;
+    let (_, advice) = remedy.split_once("In the file")?;
     let mut remedied = file.clone();
     let mut has_field = false;
     for (field, _) in CHANGES {
