@@ -237,12 +237,15 @@ fn postgresql_rejects_the_write_of_a_process_that_was_paused_for_too_long() {
         child
     };
     let mut paused = deposit("5", "3");
-    signal(paused.id(), "STOP");
+    // As when the whole machine is paused, the guardian of `run` cannot kill the job.
+    let guardian = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", paused.id()));
+    let supervisors = [paused.id(), guardian.unwrap().trim().parse().unwrap()];
+    supervisors.iter().for_each(|&process| signal(process, "STOP"));
     let mut next = deposit("100", "4");
     let mut error = String::new();
     BufReader::new(paused.stderr.take().unwrap()).read_line(&mut error).unwrap();
     assert!(error.contains("late write to ann: fencing token"), "{error}");
-    signal(paused.id(), "CONT");
+    supervisors.iter().rev().for_each(|&process| signal(process, "CONT"));
     assert!(!paused.wait().unwrap().success());
     assert!(next.wait().unwrap().success());
     assert_eq!(database.run(&["-Atc", "SELECT cents FROM accounts"]), "1100");

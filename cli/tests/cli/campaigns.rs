@@ -26,6 +26,8 @@ fn refused(folder: &Path, arguments: &[&str], code: i32, expected: &[&str]) {
 /// All files in `folder` and its subfolders.
 fn files(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    // That folder has the receipts of the files beside it.
+    let entries = entries.filter(|path| !path.ends_with(".leasehold"));
     let mut found: Vec<PathBuf> =
         entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect();
     found.sort();

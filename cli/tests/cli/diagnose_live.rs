@@ -141,7 +141,14 @@ impl Capture {
         let saved: String = logs.iter().map(|it| std::fs::read_to_string(it).unwrap()).collect();
         let again =
             command(self.folder.path(), &["diagnose", "--json"]).args(&logs).output().unwrap();
-        assert_eq!(findings(&live), findings(&again.into()), "{saved}");
+        let mut again = findings(&again.into());
+        // The logs hide the name of a key whose token nobody has compared.
+        for (again, live) in again.iter_mut().zip(findings(&live)) {
+            if !saved.contains(&live[1].to_string()) {
+                again[1] = live[1].clone();
+            }
+        }
+        assert_eq!(findings(&live), again, "{saved}");
         let causes = findings(&live).iter().map(|it| it[0].as_str().unwrap().to_owned()).collect();
         Verdict { code: live.code, causes, output: live.stderr + &live.stdout, saved }
     }

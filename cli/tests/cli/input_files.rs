@@ -112,7 +112,9 @@ fn huge_and_endless_files_are_refused() {
     let files = Files::new();
     for (name, line) in FORMATS {
         let path = files.path().join(name);
-        std::fs::File::create(&path).unwrap().set_len(5 << 30).unwrap();
+        // It begins well, or else its first line would be refused.
+        let file = std::fs::File::options().append(true).open(&path).unwrap();
+        file.set_len(5 << 30).unwrap();
         assert_refused(&files, line, &[name, "larger than the limit of"]);
         std::fs::remove_file(&path).unwrap();
         std::os::unix::fs::symlink("/dev/zero", path).unwrap();

@@ -553,6 +553,7 @@ fn each_trace_is_saved_once_under_the_name_of_its_error() {
         assert_eq!(error.get("property"), None);
     }
     let files = fs::read_dir(folder.0.path().join("counterexamples")).unwrap();
+    let files = files.filter(|file| file.as_ref().unwrap().file_name() != ".leasehold");
     assert_eq!(files.count(), 2 * errors.len(), "a trace and a diagram for each error");
 }
 

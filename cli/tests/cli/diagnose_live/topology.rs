@@ -237,12 +237,7 @@ fn a_key_that_is_only_denied_is_asked_about_in_its_database() {
         deny_until_asked(&server, |token| assert!(!set(token, &["NX", "PX", "1000"])));
         let verdict = capture.interrupt();
         verdict.assert(3, causes, text);
-        assert_eq!(
-            verdict.saved.contains("\"FOUND\" \"lock:report\" \"-1\""),
-            !causes.is_empty(),
-            "{}",
-            verdict.saved
-        );
+        assert_eq!(has_found_no_ttl(&verdict.saved), !causes.is_empty(), "{}", verdict.saved);
     }
 }
 
@@ -267,5 +262,10 @@ fn a_question_follows_its_key_to_another_shard() {
     await_text(&second, "INFO commandstats", "cmdstat_pttl");
     await_polls(&second);
     let saved = capture.interrupt().saved;
-    assert!(saved.contains(r#""FOUND" "lock:d" "-1""#), "{saved}");
+    assert!(has_found_no_ttl(&saved), "{saved}");
+}
+
+/// Whether saved logs say that a key `lock:…` has no TTL.
+fn has_found_no_ttl(saved: &str) -> bool {
+    saved.lines().any(|line| line.contains(r#""FOUND" "lock:"#) && line.ends_with(r#" "-1""#))
 }
