@@ -185,3 +185,13 @@ fn a_large_file_of_another_kind_is_refused_at_its_first_lines() {
         );
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_large_file_that_is_no_log_is_refused_at_its_start() {
+    let files = Files::new();
+    let text = format!("INFO {}\n", "the application works ".repeat(400)).repeat(1_000);
+    // A command that read this far would give a verdict.
+    files.write("app.log", text + "1700000000.000001 [0 10.0.0.1:1024] \"GET\" \"page:1\"\n");
+    assert_refused(&files, "diagnose app.log", &["no record like", "leasehold explain"]);
+}

@@ -243,6 +243,12 @@ fn check_version(title: &[u8]) -> Result<(), String> {
 }
 
 impl Sample {
+    /// Whether the file is refused without reading on, because it begins with nothing but other text.
+    pub(super) fn is_other_text(&self) -> bool {
+        // A single line may fill the sample: a command with a large value that is cut off or over the limit.
+        self.records == 0 && self.unreadable > u64::from(!self.is_complete)
+    }
+
     fn add(&mut self, line: &Line<'_>) {
         self.lines += 1;
         if line.kind == Kind::Unreadable {

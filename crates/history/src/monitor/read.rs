@@ -84,8 +84,9 @@ fn logs_among<'a>(
     }
     let is_empty = |file: &File<'_>| file.sample.is_complete && file.sample.records == 0;
     // A file with other text is a mistake, and would change what a majority is.
-    if let Some(file) = files.iter().find(|file| is_empty(file) && file.sample.unreadable > 0) {
-        return Err(no_command(file, file.sample.lines, files.iter().all(is_empty)));
+    if let Some(file) = files.iter().find(|file| file.sample.is_other_text()) {
+        let is_alone = files.iter().all(|file| is_empty(file) || file.sample.is_other_text());
+        return Err(no_command(file, file.sample.lines, is_alone));
     }
     let stems: Vec<String> =
         files.iter().filter(|file| !is_empty(file)).map(|file| stem(file.name())).collect();
