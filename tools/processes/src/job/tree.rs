@@ -97,6 +97,12 @@ pub(crate) fn descendants(select_child: impl Fn(&Entry) -> bool) -> Vec<Entry> {
     found
 }
 
+/// The children and adopted orphans of this process. Unlike a search of all processes, this takes only microseconds.
+pub(super) fn children() -> Vec<Pid> {
+    let list = fs::read_to_string(format!("/proc/self/task/{}/children", getpid()));
+    list.unwrap_or_default().split_whitespace().filter_map(parse_id).collect()
+}
+
 /// Whether this process descends from `id`. Without `/proc`: whether `id` exists.
 pub fn may_descend_from(id: Pid) -> bool {
     if !is_readable() {
