@@ -19,8 +19,10 @@ use crate::net::connection::Connection;
 use crate::net::listener::Listener;
 use crate::net::node::Node;
 use crate::net::replicas::Replicas;
+use crate::net::standing::GuardSettings;
 use crate::options::{Options, Retry};
 use crate::prefix::Prefix;
+use crate::protocol::tenure::Rule;
 use crate::protocol::{Drift, Fencing};
 use crate::recording::ClientRecorder;
 use crate::report::Reporter;
@@ -32,6 +34,9 @@ use crate::token::Random;
 
 /// Opening a connection may always take this long, and so may its handshake.
 const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+
+/// With the value 1, this variable stands for [`Builder::fresh_servers`].
+const FRESH_SERVERS: &str = "LEASEHOLD_FRESH_SERVERS";
 
 /// Settings of a [`Client`]. Only the nodes are required.
 #[derive(Clone)]
@@ -48,7 +53,9 @@ pub struct Builder {
     wake_up: bool,
     pub(crate) prefix: Prefix,
     label: Option<Result<Label, LabelError>>,
-    fresh_servers: bool,
+    /// `None`: as [`FRESH_SERVERS`] says.
+    fresh_servers: Option<bool>,
+    allow_eviction: bool,
     ordered_commands: bool,
     pub(crate) replicas: u8,
     recording_folder: Option<std::path::PathBuf>,
@@ -81,7 +88,8 @@ impl Default for Builder {
             wake_up: false,
             prefix: Prefix::default(),
             label: None,
-            fresh_servers: false,
+            fresh_servers: None,
+            allow_eviction: false,
             ordered_commands: false,
             replicas: 0,
             recording_folder: None,
@@ -263,24 +271,25 @@ impl Builder {
         self
     }
 
-    /// Sets the longest TTL that **any** client of these nodes uses. All clients must set the same
-    /// value, because the restart guard waits for this long. Locks with a longer TTL are refused.
-    /// Default: 30 s.
+    /// Sets the longest TTL that **any** client of these nodes uses. All clients must set the same value, because the
+    /// [`restart_guard`](Self::restart_guard) waits for this long.
+    ///
+    /// With three or more nodes, or with `restart_guard(true)`, the default is 30 s, and locks with a longer TTL are
+    /// refused. Otherwise each lock waits for its own TTL, and by default for at least 10 s.
     pub fn max_ttl(mut self, ttl: Duration) -> Builder {
-        self.options.max_ttl = ttl;
+        self.options.max_ttl = Some(ttl);
         self
     }
 
-    /// Sets whether nodes are ignored until their process has been up for
-    /// [`max_ttl`](Self::max_ttl) and one second. Default: yes with three or more nodes.
+    /// Sets whether a server grants no lock until those that it may have forgotten have expired. Default: yes.
     ///
-    /// A node that restarts has lost its keys, unless it writes every change to disk immediately.
-    /// If it granted locks at once, a second client could get a majority while the first still
-    /// holds the lock. So the client ignores the node until every lease that it may have lost has
-    /// expired. The guard also applies to new servers that never held a lock.
+    /// A server may lack locks after a restart, a failover or an eviction. If it granted them at once, a second client
+    /// could get a lock that the first still holds. So the client waits for [`max_ttl`](Self::max_ttl), and a holder
+    /// meanwhile stores its key again. With Sentinel or Cluster, the answers of a server also count only while a
+    /// majority of the Sentinels, or of the cluster's primaries, names it as the primary.
     ///
-    /// Redlock is not safe across restarts without such a guard, and this one works only if all
-    /// clients enable it. For new servers there is [`fresh_servers`](Self::fresh_servers).
+    /// This works only if all clients have it. It also applies to new servers that never held a lock; for those there is
+    /// [`fresh_servers`](Self::fresh_servers).
     pub fn restart_guard(mut self, on: bool) -> Builder {
         self.options.restart_guard = Some(on);
         self
@@ -288,13 +297,23 @@ impl Builder {
 
     /// Declares that no client has held a lock on these servers yet, so that the first lock does not
     /// wait for the [`restart_guard`](Self::restart_guard). This is right for tests and for a new
-    /// deployment, and wrong for servers that may have restarted. Default: no.
+    /// deployment, and wrong for servers that may have restarted. Default: only if the variable
+    /// `LEASEHOLD_FRESH_SERVERS` is 1.
     ///
     /// It applies to the server processes that run when [`connect`](Self::connect) returns, so it
     /// must be true until then. The restart guard still ignores servers that start or restart later.
     /// A server that the client reaches only later must show by its uptime that it was running.
     pub fn fresh_servers(mut self, fresh: bool) -> Builder {
-        self.fresh_servers = fresh;
+        self.fresh_servers = Some(fresh);
+        self
+    }
+
+    /// Accepts that a full server may evict a lock, which can then get a second holder. Default: no.
+    ///
+    /// Otherwise the [`restart_guard`](Self::restart_guard) waits after each eviction, so a cache that is always full
+    /// grants no locks. It is better to keep locks on a server with `maxmemory-policy noeviction`.
+    pub fn allow_eviction(mut self, allow: bool) -> Builder {
+        self.allow_eviction = allow;
         self
     }
 
@@ -422,8 +441,17 @@ impl Builder {
         let defect = environment.as_ref().map_or_else(Defect::default, |it| it.defect());
         #[cfg(not(feature = "testing"))]
         let defect = Defect::default();
-        let guard =
-            (defect.configure(&config).max_ttl(), self.fresh_servers.then(|| startup.deadline()));
+        let is_declared_fresh =
+            || !clock.is_simulated() && std::env::var_os(FRESH_SERVERS).is_some_and(|it| it == "1");
+        let fresh_until =
+            self.fresh_servers.unwrap_or_else(is_declared_fresh).then(|| startup.deadline());
+        let guard = (self.options.restart_guard != Some(false)).then(|| GuardSettings {
+            rule: Rule::new(false, self.options.drift),
+            max_ttl: defect.configure(&config).max_ttl().or(self.options.max_ttl.map(span_of)),
+            ttl: config.ttl(),
+            allows_eviction: self.allow_eviction,
+            defect,
+        });
         let silence_timeout = duration_of(config.settings().node_timeout);
         let new_connection = {
             let (clock, random) = (clock.clone(), random.clone());
@@ -440,12 +468,14 @@ impl Builder {
         });
         let new_node = {
             let (clock, replicas) = (clock.clone(), self.replicas);
-            let ttl = self.options.ttl;
+            let Options { ttl, drift, .. } = self.options;
             let replica_timeout = duration_of(config.replica_timeout());
             move |endpoint: Endpoint| {
                 let name = endpoint.name().to_string();
                 let replicas = Replicas::new(replicas, replica_timeout);
-                let connection = new_connection(endpoint).with_sentinels();
+                let rule = Rule::new(!matches!(endpoint.discovery, Discovery::Address), drift);
+                let guard = (guard.map(|guard| GuardSettings { rule, ..guard }), fresh_until);
+                let connection = new_connection(endpoint).with_sentinels(&clock);
                 Node::new(name, connection, guard, (silence_timeout, ttl), replicas, clock.clone())
             }
         };
@@ -475,6 +505,7 @@ impl Builder {
         let mut task =
             Task::new(clock.clone(), nodes, leases, reporter, release_within, startup, receiver);
         (task.cluster, task.listener) = (cluster, listener);
+        task.marker_key = self.prefix.tenure_marker();
         #[cfg(feature = "testing")]
         match environment {
             Some(environment) => runtime.spawn(environment.run(task)),
@@ -512,7 +543,7 @@ impl Builder {
             mapped_addresses: Vec::new(),
             credentials: None,
             // It would be untrue for a process that starts after a restart.
-            fresh_servers: false,
+            fresh_servers: Some(false),
             observer: Some(observer),
             ..self.clone()
         }

@@ -150,6 +150,7 @@ impl Shared {
             requested_at,
             time_limit: timeout.map(span_of),
             attempts: Attempts::default(),
+            tenure_wait: Default::default(),
             first_node: 0,
             redirection: None,
             handle,

@@ -3,6 +3,8 @@
 //! Without the feature `__mutants`, which is only for this workspace, a [`Defect`] has no room for a mutant. With it,
 //! only a simulated host can have one, so a client of real servers never does.
 
+use crate::protocol::tenure::Rule;
+use crate::protocol::tenure::mutants::{self, Mutated};
 use crate::protocol::{
     Config, Input, Lease, ManagedLease, Micros, Moment, Mutant, Output, Schedule,
 };
@@ -13,6 +15,8 @@ use crate::token::Token;
 pub(crate) struct Defect {
     #[cfg(feature = "__mutants")]
     pub(crate) mutant: Option<Mutant>,
+    #[cfg(feature = "__mutants")]
+    pub(crate) tenure_mutant: Option<mutants::Mutant>,
 }
 
 impl Defect {
@@ -24,6 +28,15 @@ impl Defect {
     #[cfg(not(feature = "__mutants"))]
     fn mutant(self) -> Option<Mutant> {
         None
+    }
+
+    /// The rule of tenure with this defect.
+    pub(crate) fn weaken(self, rule: Rule) -> Mutated {
+        #[cfg(feature = "__mutants")]
+        let mutant: Option<mutants::Mutant> = self.tenure_mutant;
+        #[cfg(not(feature = "__mutants"))]
+        let mutant: Option<mutants::Mutant> = None;
+        Mutated { rule, mutant }
     }
 
     pub(crate) fn configure(self, config: &Config) -> Config {

@@ -97,8 +97,8 @@ pub enum Event {
         /// Why it failed.
         error: String,
     },
-    /// A server may have lost locks, or may lose them later. Follows [`NodeUp`](Event::NodeUp), or the
-    /// renewal of a lease whose key the server has lost.
+    /// A server may have lost locks, or may lose them later. The client notices that when it connects, acquires or
+    /// renews.
     LocksAtRisk {
         /// The name of the node.
         node: String,
@@ -110,10 +110,9 @@ pub enum Event {
 }
 
 /// Why a server may have lost locks, or may lose them later. The client compares what the server
-/// reports on each new connection, and after it has lost the key of a lease (at most once a minute).
+/// reports on each new connection, and while it uses the server.
 ///
-/// On a new connection, the restart guard ignores a server that may have lost locks, like one that has
-/// restarted.
+/// The restart guard waits for a server that may have lost locks, as for one that has restarted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Risk {
@@ -133,6 +132,12 @@ pub enum Risk {
     /// It has replaced its data by that of another server.
     #[error("it has replaced its data by that of another server, and may have forgotten locks")]
     OtherData,
+    /// It has evicted keys, and locks may be among them.
+    #[error(
+        "it has evicted keys, so it grants no lock until those that it may have lost have expired; set \
+         maxmemory-policy to noeviction, or accept the risk with allow_eviction"
+    )]
+    Evicted,
     /// It deletes locks when its memory is full. The client still uses it, since it may never
     /// happen.
     #[error(

@@ -15,11 +15,12 @@ use crate::label::Label;
 use crate::net::connection::Redirection;
 use crate::net::node::Request;
 use crate::net::resp;
+use crate::protocol::tenure::history::Cause;
 use crate::protocol::{Instant, Micros};
 use crate::status::KeyAtNode;
 use crate::task::{Message, Task};
 use crate::token::short_hash;
-use crate::votes::{Vote, not_sent_reason, rounded};
+use crate::votes::{Vote, event_of, not_sent_reason, rounded};
 
 /// Two shards may refer to each other for a moment, and a node may not be connected yet.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
@@ -138,6 +139,7 @@ impl Task {
                 (self.first_node(&Key::one(&query.key)) + query.node, false)
             }
         };
+        self.prepare_tenure(at);
         let Some(node) = self.nodes.get_mut(at) else { return };
         // The shard may have no slots yet.
         node.connection.is_needed |= is_importer;
@@ -160,17 +162,28 @@ impl Task {
     pub(crate) fn lookup_answered(&mut self, at: usize, ttl: &Value) {
         let node = &mut self.nodes[at];
         let Some(query) = node.lookups.pop_front() else { return };
-        let guarded = Vote::of_guarded(node, self.now);
+        let guarded = node
+            .standing
+            .as_ref()
+            .and_then(|it| Vote::of_guarded(it, it.usual_purpose(), self.now));
         let is_refusal = |reply: &&Value| matches!(reply, Value::ServerError(error) if !resp::is_other_type(error));
         let Some(refusal) = [&query.value, ttl].into_iter().find(is_refusal) else {
             let mut answer = decode(&query.value, ttl);
             if answer == KeyAtNode::Free
                 && let Some(Vote::Guarded { counts_in, .. }) = guarded
             {
-                let wait = rounded(counts_in);
+                let cause = node.standing.as_ref().map_or(Cause::Restart, |it| it.last_loss().1);
+                let (event, wait) = (event_of(cause), rounded(counts_in));
                 answer = KeyAtNode::unknown(format!(
-                    "may have restarted or failed over and forgotten the key; counts in {wait}"
+                    "may have {event} and forgotten the key; counts in {wait}"
                 ));
+            } else if answer == KeyAtNode::Free
+                && let Some(why) = node.doubt(self.now)
+            {
+                // Another server may be the primary. The witnesses may also be about to answer.
+                let next = Some(query.route);
+                return query
+                    .finish(KeyAtNode::unknown(format!("not confirmed: {why}")).into(), next);
             }
             return query.finish(Reading { guarded, ..answer.into() }, None);
         };

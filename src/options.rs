@@ -52,6 +52,9 @@ impl From<Retry> for protocol::Retry {
 /// The longest TTL. A longer one is a mistake, such as a confused unit.
 pub(crate) const TTL_MAX: Duration = Duration::from_secs(24 * 3_600);
 
+/// The default of `max_ttl` with three or more nodes, or with `restart_guard(true)`.
+const MAX_TTL: Duration = Duration::from_secs(30);
+
 /// The settings of a lock. Unset ones are derived from the TTL.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Options {
@@ -62,8 +65,8 @@ pub(crate) struct Options {
     pub(crate) node_timeout: Option<Duration>,
     pub(crate) release_within: Option<Duration>,
     pub(crate) repair: bool,
-    pub(crate) max_ttl: Duration,
-    /// `None`: on with three or more nodes.
+    pub(crate) max_ttl: Option<Duration>,
+    /// `None`: on, but with one or two nodes no TTL is refused for it.
     pub(crate) restart_guard: Option<bool>,
     pub(crate) min_validity: Duration,
     pub(crate) max_hold: Option<Duration>,
@@ -80,7 +83,7 @@ impl Default for Options {
             node_timeout: None,
             release_within: None,
             repair: true,
-            max_ttl: Duration::from_secs(30),
+            max_ttl: None,
             restart_guard: None,
             min_validity: Duration::ZERO,
             max_hold: None,
@@ -107,7 +110,10 @@ impl Options {
             min_validity: span_of(self.min_validity),
             max_hold: self.max_hold.map(span_of),
             repair: self.repair,
-            max_ttl: self.restart_guard.unwrap_or(nodes >= 3).then(|| span_of(self.max_ttl)),
+            max_ttl: self
+                .restart_guard
+                .unwrap_or(nodes >= 3)
+                .then(|| span_of(self.max_ttl.unwrap_or(MAX_TTL))),
             ..defaults
         };
         let config = Config::new(settings).map_err(|rule| {

@@ -33,6 +33,11 @@ impl Prefix {
         slot.map_or_else(|| name.as_str().into(), |slot| name_in_slot(&name, slot))
     }
 
+    /// The key in which clients share their wait for a server. In a cluster, it gets a hash tag.
+    pub(crate) fn tenure_marker(&self) -> Arc<str> {
+        [&self.0, "tenure"].concat().into()
+    }
+
     /// The key on which a new connection tries commands. It is never set.
     pub(crate) fn probe_key(&self) -> String {
         [&self.0, "handshake"].concat()

@@ -4,13 +4,16 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::clock::duration_of;
+use crate::clock::{duration_of, span_of};
 use crate::connect_error::{Explained, NodeError, is_busy, is_permanent};
 use crate::error::Holder;
 use crate::net::node::Node;
+use crate::net::standing::Standing;
 use crate::protocol::permissions::Needs;
 use crate::protocol::restart_guard::quorum_counts_in;
-use crate::protocol::{Config, Instant, Micros, Refusal, Round, Verdict, quorum};
+use crate::protocol::tenure::Purpose;
+use crate::protocol::tenure::history::Cause;
+use crate::protocol::{Config, Instant, Micros, Refusal, Round, Span, Verdict, quorum};
 use crate::status::NO_TTL_REMEDY;
 use crate::task::nodes_where;
 
@@ -78,14 +81,20 @@ pub enum Vote {
         /// How long the restart guard still ignores the node.
         counts_in: Duration,
     },
+    /// The node may no longer be the primary: no majority of its Sentinels, or of the primaries of its cluster, has
+    /// named it in time.
+    Unwitnessed {
+        /// Which of them are missing, and what to do.
+        why: String,
+    },
 }
 
 impl Vote {
-    /// The vote of a node, if the restart guard ignores it.
-    pub(crate) fn of_guarded(node: &Node, now: Micros) -> Option<Vote> {
-        let counts_from = node.process.counts_from();
+    /// The vote of a node, if the restart guard ignores it for a command with this purpose.
+    pub(crate) fn of_guarded(standing: &Standing, purpose: Purpose, now: Micros) -> Option<Vote> {
+        let counts_from = standing.counts_from(purpose);
         (counts_from > now).then(|| Vote::Guarded {
-            up: duration_of(now.since(node.process.started())),
+            up: duration_of(now.since(standing.last_loss().0)),
             counts_in: duration_of(counts_from.since(now)),
         })
     }
@@ -103,6 +112,7 @@ impl Vote {
             | Vote::NoAnswer { .. }
             | Vote::CutOff
             | Vote::NotSent { .. }
+            | Vote::Unwitnessed { .. }
             | Vote::Busy => None,
         }
     }
@@ -122,6 +132,7 @@ impl Vote {
             Vote::CutOff => String::from("connection failed before the answer"),
             Vote::NotSent { why } => format!("not sent: {why}"),
             Vote::Busy => String::from("previous command still unanswered"),
+            Vote::Unwitnessed { why } => format!("not confirmed: {why}"),
             Vote::Guarded { .. } => String::from("started or failed over too recently"),
         }
     }
@@ -144,6 +155,8 @@ pub struct Votes {
     shortfall: Box<Shortfall>,
     /// Whether these are the votes of an attempt, and not of a renewal.
     is_attempt: bool,
+    /// What has last happened at a node that the restart guard ignores.
+    guarded_after: Cause,
     pub(crate) refusal: Option<Refusal>,
     /// Whether a node got no command because the user lacks a permission there.
     pub(crate) lacks_permission: bool,
@@ -160,6 +173,7 @@ impl Votes {
             votes,
             shortfall,
             is_attempt: false,
+            guarded_after: Cause::Restart,
             refusal: None,
             lacks_permission: false,
             holder: None,
@@ -207,6 +221,11 @@ impl Votes {
         quorum_counts_in(&mut waits, majority).filter(|wait| !wait.is_zero())
     }
 
+    /// [`guarded_for`](Self::guarded_for) in microseconds, and what has happened.
+    pub(crate) fn tenure_wait(&self) -> Option<(Span, Cause)> {
+        Some((span_of(self.guarded_for()?), self.guarded_after))
+    }
+
     /// The number of nodes that the restart guard ignores, and the shortest uptime among them.
     fn guarded_nodes(&self) -> Option<(usize, Duration)> {
         let uptimes = self.votes.iter().filter_map(Vote::guarded).map(|(up, _)| up);
@@ -215,6 +234,11 @@ impl Votes {
             Some((count, shortest)) => Some((count + 1, shortest.min(up))),
         })
     }
+}
+
+/// What a node "may have" done, for which the restart guard ignores it.
+pub(crate) fn event_of(cause: Cause) -> &'static str {
+    if cause == Cause::Eviction { "evicted keys" } else { "restarted or failed over" }
 }
 
 impl fmt::Display for Votes {
@@ -234,13 +258,18 @@ impl fmt::Display for Votes {
         if let Some((count, uptime)) = self.guarded_nodes() {
             let separator = if groups.is_empty() { "" } else { "; " };
             let uptime = rounded(uptime);
+            let event = event_of(self.guarded_after);
             write!(
                 f,
-                "{separator}{count} of {total} nodes may have restarted or failed over {uptime} ago and \
-                 forgotten locks"
+                "{separator}{count} of {total} nodes may have {event} {uptime} ago and forgotten locks"
             )?;
             if let Some(wait) = self.guarded_for() {
                 write!(f, "; no lock can be acquired for {}", rounded(wait))?;
+            }
+            if self.guarded_after == Cause::Eviction {
+                f.write_str(
+                    "; set maxmemory-policy to noeviction, or accept the risk with allow_eviction",
+                )?;
             }
         }
         let holder = self.holder.as_deref();
@@ -313,7 +342,7 @@ impl VotesBuilder<'_> {
         round: &Round<Micros>,
         needs: Needs,
     ) -> Arc<Votes> {
-        Arc::new(Votes { is_attempt: true, ..self.build(config, round, needs) })
+        Arc::new(self.build(config, round, needs, true))
     }
 
     /// Describes a failed renewal.
@@ -323,10 +352,16 @@ impl VotesBuilder<'_> {
         round: &Round<Micros>,
         needs: Needs,
     ) -> Arc<Votes> {
-        Arc::new(self.build(config, round, needs))
+        Arc::new(self.build(config, round, needs, false))
     }
 
-    fn build(&self, config: &Config, round: &Round<Micros>, needs: Needs) -> Votes {
+    fn build(
+        &self,
+        config: &Config,
+        round: &Round<Micros>,
+        needs: Needs,
+        is_attempt: bool,
+    ) -> Votes {
         let left_out = |node: &Node| round.is_open() && node.lacks(needs);
         let lacking = nodes_where(self.nodes, left_out).without(round.asked);
         let lacks_permission = !lacking.is_empty();
@@ -336,7 +371,7 @@ impl VotesBuilder<'_> {
             {
                 return Vote::NotSent { why: missing.explained() };
             }
-            let vote = self.vote(config, round, node, at);
+            let vote = self.vote(config, round, node, at, is_attempt);
             // A node that could have been asked was not, because the others leave no majority.
             if vote == Vote::Busy && lacks_permission && round.asked.is_empty() {
                 return Vote::NotSent { why: "too few of the other nodes can be used".to_owned() };
@@ -344,6 +379,9 @@ impl VotesBuilder<'_> {
             vote
         };
         let votes: Box<[Vote]> = self.nodes.iter().zip(0..).map(vote).collect();
+        let guarded = self.nodes.iter().zip(&votes).filter(|(_, vote)| vote.guarded().is_some());
+        let guarded_after =
+            guarded.filter_map(|(node, _)| Some(node.standing.as_ref()?.last_loss())).max();
         let excluded_by = |problem: fn(&Node, &Vote, Micros) -> bool| {
             let has_problem = |((node, vote), at): &((&Node, &Vote), u8)| {
                 lacking.contains(*at) || problem(node, vote, self.now)
@@ -372,18 +410,30 @@ impl VotesBuilder<'_> {
             node_names,
             votes,
             shortfall,
-            is_attempt: false,
+            is_attempt,
+            guarded_after: guarded_after.map_or(Cause::Restart, |(_, cause)| cause),
             refusal,
             lacks_permission,
             holder: None,
         }
     }
 
-    fn vote(&self, config: &Config, round: &Round<Micros>, node: &Node, at: u8) -> Vote {
+    fn vote(
+        &self,
+        config: &Config,
+        round: &Round<Micros>,
+        node: &Node,
+        at: u8,
+        is_attempt: bool,
+    ) -> Vote {
         let (asked, tally) = (round.asked.contains(at), &round.tally);
         let waited = self.now.since(round.t0);
         let is_decided_early = round.verdict(config.quorum()) != Verdict::Pending
             && waited < config.settings().node_timeout;
+        let guarded = node.standing.as_ref().and_then(|standing| {
+            Vote::of_guarded(standing, standing.purpose(config, !is_attempt), self.now)
+        });
+        let has_answered = node.standing.as_ref().is_some_and(|it| !it.held.is_empty());
         if tally.done.contains(at) {
             Vote::Granted
         } else if tally.missing.contains(at) {
@@ -392,6 +442,8 @@ impl VotesBuilder<'_> {
             Vote::Taken
         } else if asked && !tally.failed.contains(at) && is_decided_early {
             Vote::NotNeeded
+        } else if let Some(why) = node.doubt(self.now).filter(|_| asked && has_answered) {
+            Vote::Unwitnessed { why }
         } else if asked && !tally.failed.contains(at) {
             Vote::NoAnswer { after: duration_of(waited) }
         } else if let Some(reply) = node.refusal_since(round.t0).filter(|_| asked) {
@@ -400,11 +452,13 @@ impl VotesBuilder<'_> {
             node.replicas.shortage_since(round.t0).filter(|_| asked)
         {
             Vote::Unconfirmed { confirmed, needed }
+        } else if asked && node.connection.is_up() && node.standing.is_some() {
+            guarded.unwrap_or(if is_attempt { Vote::CutOff } else { Vote::Missing })
         } else if asked {
             Vote::CutOff
         } else if !node.connection.is_up() || node.is_overloaded() {
             Vote::NotSent { why: not_sent_reason(node) }
-        } else if let Some(guarded) = Vote::of_guarded(node, self.now) {
+        } else if let Some(guarded) = guarded {
             guarded
         } else if round.is_open() {
             Vote::Busy
@@ -455,6 +509,7 @@ mod tests {
             votes,
             shortfall,
             is_attempt: true,
+            guarded_after: Cause::Restart,
             refusal: None,
             lacks_permission: false,
             holder: None,

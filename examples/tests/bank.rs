@@ -235,7 +235,7 @@ async fn the_fixes_work_on_real_redis() -> Result<(), Box<dyn std::error::Error>
     let () = data.mset(&OPENING).await?;
     let mut requests = tokio::task::JoinSet::new();
     for transfer in ["ann/bob/10", "bob/ann/25"] {
-        let locks = Client::connect([url.as_str()]).await?;
+        let locks = Client::builder().node(url.as_str()).fresh_servers(true).connect().await?;
         let service = router(locks, redis.get_multiplexed_async_connection().await?);
         requests.spawn(call(service.clone(), "/deposit/ann/10".into()));
         requests.spawn(call(service.clone(), format!("/transfer-both/{transfer}")));

@@ -34,6 +34,7 @@ impl Drop for Running {
 impl Running {
     fn start(name: &str, nodes: &[Server], environment: &[(&str, &str)]) -> Running {
         let mut command = Command::new(example(name));
+        command.env("LEASEHOLD_FRESH_SERVERS", "1");
         command.args(urls(nodes)).envs(environment.iter().copied()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let stdout = BufReader::new(child.stdout.take().unwrap());
@@ -55,8 +56,6 @@ impl Running {
     }
 }
 
-/// Starts one server. A single node has no restart guard, so the examples do not have to wait for
-/// it.
 fn one_server() -> Vec<Server> {
     servers(1)
 }
@@ -98,7 +97,7 @@ fn a_program_says_why_its_first_lock_takes_half_a_minute() {
     program.kill().unwrap();
     program.wait().unwrap();
     assert!(line.contains("the first lock can be acquired in 3"), "{line}");
-    assert!(line.contains("Builder::fresh_servers(true)"), "{line}");
+    assert!(line.contains("LEASEHOLD_FRESH_SERVERS=1"), "{line}");
 }
 
 /// The output of the example `leader` while another process is the leader.
@@ -227,7 +226,17 @@ fn postgresql_rejects_the_write_of_a_process_that_was_paused_for_too_long() {
     let nodes = one_server();
     let deposit = |cents: &str, delay: &str| {
         let mut run = Command::new(binary());
-        run.args(["run", "--key", "ann", "--ttl", "1s", "--fenced", "--node", &nodes[0].url()]);
+        run.args([
+            "run",
+            "--fresh-servers",
+            "--key",
+            "ann",
+            "--ttl",
+            "1s",
+            "--fenced",
+            "--node",
+            &nodes[0].url(),
+        ]);
         run.arg("--").arg(folder.join("deposit.sh")).arg(cents).env("DELAY", delay);
         run.envs(database.environment()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = run.spawn().unwrap();

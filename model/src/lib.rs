@@ -27,6 +27,7 @@ pub mod recent;
 pub mod recheck;
 pub mod scopes;
 pub mod sweep_cell;
+pub mod tenure;
 pub mod topologies;
 pub mod verdict;
 

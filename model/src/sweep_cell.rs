@@ -13,6 +13,7 @@ use crate::concretize::concretize;
 use crate::control::Control;
 use crate::dfs;
 use crate::model::{Reduction, TickWorld, WorldModel};
+use crate::tenure;
 
 /// One combination of the constants.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,9 +22,24 @@ pub struct SweepCell {
     pub x: usize,
     /// The row, counted from the bottom.
     pub y: usize,
-    pub settings: Settings,
+    pub searched: Searched,
     /// The prediction of the theory.
     pub expected: Expected,
+}
+
+/// The model that decides a cell, with its constants.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Searched {
+    /// The whole lock.
+    World(Box<Settings>),
+    /// One node under the rule of tenure. Only exclusion is searched, and there is no trace.
+    Tenure(tenure::Scope),
+}
+
+impl From<Settings> for Searched {
+    fn from(settings: Settings) -> Searched {
+        Searched::World(Box::new(settings))
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,7 +113,10 @@ impl SweepCell {
     /// # Errors
     /// The settings are invalid, or the two searches contradict each other.
     pub fn search(&self, control: &Control<'_>) -> Result<Found, SweepError> {
-        let scope = Scope::new(self.settings.clone())?;
+        let scope = match &self.searched {
+            Searched::World(settings) => Scope::new(Settings::clone(settings))?,
+            Searched::Tenure(scope) => return Ok(check_tenure(*scope, control)),
+        };
         let size =
             || Err(CaseError::Size { nodes: scope.config.nodes(), clients: scope.clients() });
         if let Expected::Exclusion(_) = self.expected {
@@ -111,6 +130,19 @@ impl SweepCell {
         Ok(
             with_size!(scope, [1 1, 3 1, 1 2, 2 2, 3 2], |N, C| check::<N, C>(&scope, control), size())?,
         )
+    }
+}
+
+fn check_tenure(scope: tenure::Scope, control: &Control<'_>) -> Found {
+    let found = tenure::search(scope, control);
+    Found {
+        // Up to a violation, their number depends on the threads.
+        states: if found.has_two_holders { 0 } else { found.states },
+        broken: if found.has_two_holders { vec![Property::WindowExclusion] } else { Vec::new() },
+        counterexample: None,
+        longest_release: None,
+        succeeded: found.grants_again,
+        truncated: found.truncated,
     }
 }
 

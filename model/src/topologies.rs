@@ -9,6 +9,8 @@ pub struct Topology {
     pub name: &'static str,
     /// The number of independent nodes.
     pub nodes: u8,
+    /// Whether the clients ask Sentinels, or the primaries of a cluster, which server is the primary.
+    pub has_witnesses: bool,
     /// The faults that can happen, and whether at most one client holds the lock then.
     pub faults: &'static [(Fault, Survives)],
 }
@@ -20,6 +22,8 @@ pub enum Fault {
     Crash(Data),
     /// Its machine loses power and starts again.
     PowerLoss(Data),
+    /// Its memory is full, and it deletes the lock.
+    Eviction,
     /// A replica takes over. There are two, and the clients wait for this many (`WAIT`).
     Failover(u8),
     /// Its wall clock jumps ahead by more than the drift allowance.
@@ -62,9 +66,10 @@ impl Survives {
 
 impl Fault {
     /// The names of all kinds of faults.
-    pub const COLUMNS: [&str; 7] = [
+    pub const COLUMNS: [&str; 8] = [
         "crash",
         "power loss",
+        "eviction",
         "failover",
         "planned failover",
         "replica ahead",
@@ -82,24 +87,27 @@ impl Fault {
         match self {
             Fault::Crash(_) => 0,
             Fault::PowerLoss(_) => 1,
-            Fault::Failover(_) => 2,
-            Fault::PlannedFailover(_) => 3,
-            Fault::ReplicaAhead(_) => 4,
-            Fault::ReplicaFarAhead(_) => 5,
-            Fault::ClockStep => 6,
+            Fault::Eviction => 2,
+            Fault::Failover(_) => 3,
+            Fault::PlannedFailover(_) => 4,
+            Fault::ReplicaAhead(_) => 5,
+            Fault::ReplicaFarAhead(_) => 6,
+            Fault::ClockStep => 7,
         }
     }
 }
 
 const CLOCK_STEP: (Fault, Survives) = (Fault::ClockStep, Survives::No);
+const EVICTION: (Fault, Survives) = (Fault::Eviction, Survives::WithGuard);
 
 /// The faults of primaries whose clients wait for `confirmations` of two replicas.
-const fn failovers(confirmations: u8, survives: Survives) -> [(Fault, Survives); 5] {
+const fn failovers(confirmations: u8, survives: Survives) -> [(Fault, Survives); 6] {
     [
         (Fault::Failover(confirmations), survives),
         (Fault::PlannedFailover(confirmations), survives),
         (Fault::ReplicaAhead(confirmations), survives),
-        (Fault::ReplicaFarAhead(confirmations), Survives::No),
+        (Fault::ReplicaFarAhead(confirmations), Survives::WithGuard),
+        EVICTION,
         CLOCK_STEP,
     ]
 }
@@ -108,9 +116,11 @@ const fn failovers(confirmations: u8, survives: Survives) -> [(Fault, Survives);
 pub const WITHOUT_AOF: Topology = Topology {
     name: "one server without AOF",
     nodes: 1,
+    has_witnesses: false,
     faults: &[
         (Fault::Crash(Data::Lost), Survives::WithGuard),
         (Fault::PowerLoss(Data::Lost), Survives::WithGuard),
+        EVICTION,
         CLOCK_STEP,
     ],
 };
@@ -120,9 +130,11 @@ pub const WITHOUT_AOF: Topology = Topology {
 pub const EVERYSEC: Topology = Topology {
     name: "one server, appendfsync everysec",
     nodes: 1,
+    has_witnesses: false,
     faults: &[
         (Fault::Crash(Data::Lost), Survives::WithGuard),
         (Fault::PowerLoss(Data::Lost), Survives::WithGuard),
+        EVICTION,
         CLOCK_STEP,
     ],
 };
@@ -131,28 +143,51 @@ pub const EVERYSEC: Topology = Topology {
 pub const ALWAYS: Topology = Topology {
     name: "one server, appendfsync always",
     nodes: 1,
+    has_witnesses: false,
     faults: &[
         (Fault::Crash(Data::Kept), Survives::Yes),
         (Fault::PowerLoss(Data::Kept), Survives::Yes),
+        EVICTION,
         CLOCK_STEP,
     ],
 };
 
-/// Sentinel, and most managed services.
-pub const PRIMARY: Topology =
-    Topology { name: "primary with replicas", nodes: 1, faults: &failovers(0, Survives::No) };
+/// Sentinel, and each shard of a cluster.
+pub const PRIMARY: Topology = Topology {
+    name: "primary with replicas",
+    nodes: 1,
+    has_witnesses: true,
+    faults: &failovers(0, Survives::WithGuard),
+};
+
+/// Most managed services. Nobody can tell a client that its server has been replaced.
+pub const ONE_ADDRESS: Topology = Topology {
+    name: "one address with replicas behind it",
+    nodes: 1,
+    has_witnesses: false,
+    faults: &[
+        (Fault::Failover(0), Survives::WithGuard),
+        (Fault::PlannedFailover(0), Survives::No),
+        (Fault::ReplicaAhead(0), Survives::WithGuard),
+        (Fault::ReplicaFarAhead(0), Survives::WithGuard),
+        EVICTION,
+        CLOCK_STEP,
+    ],
+};
 
 /// Another replica may take over.
 pub const PRIMARY_SOME: Topology = Topology {
     name: "primary, clients wait for some replicas",
     nodes: 1,
-    faults: &failovers(1, Survives::No),
+    has_witnesses: true,
+    faults: &failovers(1, Survives::WithGuard),
 };
 
 /// A command counts only when every replica has confirmed it (`WAIT`).
 pub const PRIMARY_ALL: Topology = Topology {
     name: "primary, clients wait for all replicas",
     nodes: 1,
+    has_witnesses: false,
     faults: &failovers(2, Survives::Yes),
 };
 
@@ -160,15 +195,26 @@ pub const PRIMARY_ALL: Topology = Topology {
 pub const DURABLE: Topology = Topology {
     name: "durable endpoint (MemoryDB)",
     nodes: 1,
-    faults: &failovers(2, Survives::Yes),
+    has_witnesses: false,
+    faults: &[
+        (Fault::Failover(2), Survives::Yes),
+        (Fault::PlannedFailover(2), Survives::Yes),
+        (Fault::ReplicaAhead(2), Survives::Yes),
+        // It is not known to show a promotion in `INFO`.
+        (Fault::ReplicaFarAhead(2), Survives::No),
+        EVICTION,
+        CLOCK_STEP,
+    ],
 };
 
 pub const THREE: Topology = Topology {
     name: "3 independent servers",
     nodes: 3,
+    has_witnesses: false,
     faults: &[
         (Fault::Crash(Data::Lost), Survives::WithGuard),
         (Fault::PowerLoss(Data::Lost), Survives::WithGuard),
+        EVICTION,
         CLOCK_STEP,
     ],
 };
@@ -176,30 +222,38 @@ pub const THREE: Topology = Topology {
 pub const FIVE: Topology = Topology {
     name: "5 independent servers",
     nodes: 5,
+    has_witnesses: false,
     faults: &[
         (Fault::Crash(Data::Lost), Survives::WithGuard),
         (Fault::PowerLoss(Data::Lost), Survives::WithGuard),
+        EVICTION,
         CLOCK_STEP,
     ],
 };
 
-/// A lock may be stored by a bare majority, so one failover is enough for two holders.
-pub const THREE_PRIMARIES: Topology =
-    Topology { name: "3 primaries with replicas", nodes: 3, faults: &failovers(0, Survives::No) };
+/// A lock may be stored by a bare majority, so each node must be as safe as [`PRIMARY`].
+pub const THREE_PRIMARIES: Topology = Topology {
+    name: "3 primaries with replicas",
+    nodes: 3,
+    has_witnesses: true,
+    faults: &failovers(0, Survives::WithGuard),
+};
 
 /// Each node is like [`PRIMARY_ALL`].
 pub const THREE_PRIMARIES_ALL: Topology = Topology {
     name: "3 primaries, clients wait for all replicas",
     nodes: 3,
+    has_witnesses: false,
     faults: &failovers(2, Survives::Yes),
 };
 
 /// All topologies, in the order of the report.
-pub const TOPOLOGIES: [Topology; 11] = [
+pub const TOPOLOGIES: [Topology; 12] = [
     WITHOUT_AOF,
     EVERYSEC,
     ALWAYS,
     PRIMARY,
+    ONE_ADDRESS,
     PRIMARY_SOME,
     PRIMARY_ALL,
     DURABLE,

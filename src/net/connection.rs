@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use redis::{ConnectionAddr, Value};
 
-use crate::clock::span_of;
+use crate::clock::{Clock, span_of};
 use crate::connect_error::NodeError;
 use crate::endpoint::{Discovery, Endpoint, display_address};
 use crate::net::discovery::{self, Opened};
@@ -107,13 +107,23 @@ impl Connection {
     }
 
     /// Follows the announcements of the node's Sentinels, if it has any.
-    pub(crate) fn with_sentinels(mut self) -> Connection {
-        self.sentinels = Sentinels::of(&self.endpoint, self.timeout).map(Box::new);
+    pub(crate) fn with_sentinels(mut self, clock: &Clock) -> Connection {
+        self.sentinels = Sentinels::of(&self.endpoint, self.timeout, clock).map(Box::new);
         self
     }
 
     pub(crate) fn has_sentinels(&self) -> bool {
         self.sentinels.is_some()
+    }
+
+    /// The Sentinels of the node, and the address of the server that it is connected to.
+    pub(crate) fn sentinels_and_server(&self) -> Option<(&Sentinels, &str)> {
+        self.sentinels.as_deref().zip(self.server())
+    }
+
+    /// Makes progress with the Sentinels. Returns whether there was news.
+    pub(crate) fn poll_sentinels(&mut self, cx: &mut Context<'_>) -> bool {
+        self.sentinels.as_mut().is_some_and(|sentinels| sentinels.poll(cx))
     }
 
     /// Call this on a sign that the server is no longer the primary.
@@ -122,15 +132,8 @@ impl Connection {
     }
 
     /// Handles the news from Sentinels. Returns an error if the connection is up, but not to the primary.
-    pub(crate) fn poll_sentinels(
-        &mut self,
-        cx: &mut Context<'_>,
-        now: Micros,
-    ) -> Option<NodeError> {
-        let sentinels = self.sentinels.as_mut()?;
-        if !sentinels.poll(cx) {
-            return None;
-        }
+    pub(crate) fn follow_sentinels(&mut self, now: Micros) -> Option<NodeError> {
+        let sentinels = self.sentinels.as_ref()?;
         let primary = sentinels.announcements.primary()?;
         let name = display_address(primary);
         if self.announced.as_ref() == Some(primary) || self.server.as_ref() == Some(&name) {

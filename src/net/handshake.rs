@@ -18,6 +18,7 @@ use crate::net::resp;
 use crate::prefix::Prefix;
 use crate::protocol::permissions::{Feature, Lack, Needs};
 use crate::protocol::process::ServerIdentity;
+use crate::protocol::tenure::history::Epoch;
 
 /// What the handshake found out. Optional fields are `None` if the user lacks the permission to
 /// ask.
@@ -39,6 +40,10 @@ pub struct ServerInfo {
     pub data_id: Option<String>,
     /// Whether the server has been a replica before.
     pub was_replica: bool,
+    /// How many keys the server has evicted.
+    pub evictions: u64,
+    /// The time on its clock, in microseconds since 1970.
+    pub time_us: Option<i64>,
     /// The `maxmemory` of the server, in bytes; 0 for no limit.
     pub max_memory: u64,
     /// Its `maxmemory_policy`.
@@ -69,9 +74,11 @@ impl ServerInfo {
         if self.uptime_s.is_none() {
             let lost = match &self.capabilities.extend_sha {
                 Some(_) => {
-                    "the restart guard counts the uptime from when the client first connected"
+                    "the restart guard counts the uptime from when the client first connected, and sees no evictions"
                 }
-                None => "the restart guard takes every new connection for a restart of the server",
+                None => {
+                    "the restart guard takes every new connection for a restart of the server, and sees no evictions"
+                }
             };
             missing.push(without(Feature::Uptime, restart_guard.then_some(lost)));
         }
@@ -124,6 +131,11 @@ impl ServerInfo {
         }
     }
 
+    pub(crate) fn epoch(&self) -> Epoch<String> {
+        let promotion = self.data_id.clone().filter(|_| self.was_replica);
+        Epoch { process: self.run_id.clone(), promotion, evictions: self.evictions }
+    }
+
     /// Reads one or more sections of `INFO`.
     pub(crate) fn read_info(&mut self, info: &str) -> Result<(), NodeError> {
         for line in info.lines() {
@@ -145,6 +157,8 @@ impl ServerInfo {
                 Some(("master_replid2", id)) => {
                     self.was_replica = id.bytes().any(|byte| byte != b'0');
                 }
+                Some(("evicted_keys", count)) => self.evictions = count.parse().unwrap_or(0),
+                Some(("server_time_usec", time)) => self.time_us = time.parse().ok(),
                 Some(("maxmemory", bytes)) => {
                     self.max_memory = bytes.parse().unwrap_or(0);
                 }
@@ -231,7 +245,7 @@ impl Handshake {
         }
         handshake.send(Command::ClientId, NO_ARGUMENTS, out);
         handshake.send(Command::ClientKill, ("ID", i64::MAX), out);
-        for section in ["server", "replication", "memory"] {
+        for section in ["server", "replication", "memory", "stats"] {
             handshake.send(Command::Info(section), section, out);
         }
         handshake.send(Command::ScriptLoad, script, out);

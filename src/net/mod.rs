@@ -5,6 +5,7 @@
     allow(unreachable_pub, reason = "`conformance` exports its types")
 )]
 pub(crate) mod capabilities;
+pub(crate) mod cluster_view;
 pub(crate) mod connection;
 pub(crate) mod discovery;
 #[cfg_attr(
@@ -22,6 +23,7 @@ pub(crate) mod probes;
 pub(crate) mod replicas;
 pub(crate) mod resp;
 mod sentinels;
+pub(crate) mod standing;
 pub(crate) mod stream;
 #[cfg(feature = "tls")]
 pub(crate) mod tls;

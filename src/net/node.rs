@@ -13,16 +13,19 @@ use crate::key::Key;
 use crate::lookup::Query;
 use crate::metrics;
 use crate::net::capabilities::{Capabilities, MissingPermission, counter_pattern};
+use crate::net::cluster_view::ClusterView;
 use crate::net::connection::{Connection, ConnectionEvent};
 use crate::net::handshake::ServerInfo;
 use crate::net::probes::Probes;
 use crate::net::replicas::Replicas;
 use crate::net::resp;
+use crate::net::standing::{GuardSettings, Marker, Reading, Standing};
 use crate::prefix::Prefix;
 use crate::protocol::permissions::{Availability, Feature, Needs, RedisCommand};
 use crate::protocol::process::{Change, Process};
 use crate::protocol::scripts;
 use crate::protocol::several_keys::combine;
+use crate::protocol::tenure::TERM;
 use crate::protocol::{Answer, Command, Count, Instant, Micros, Span};
 use crate::task::lease_table::LeaseId;
 use crate::token::Token;
@@ -63,6 +66,15 @@ pub(crate) enum Request {
     Info,
     /// See [`Node::probe_again`].
     Probe,
+    /// `INFO`, for the tenure of the server.
+    Standing(Reading),
+    /// `CLUSTER NODES`, sent at this time.
+    View(Micros),
+    /// `CLUSTER SLOTS`, after a view has shown a shard that the client does not know.
+    Slots,
+    /// `GET` and `SET` of the key in which clients share their wait.
+    ReadMarker,
+    WriteMarker,
 }
 
 /// How long the server has sent nothing although a reply is due.
@@ -99,8 +111,15 @@ pub(crate) struct Node {
     /// Why the last connection failed; `None` once a new one is up.
     pub(crate) error: Option<NodeError>,
     /// The last error reply to a command of a lease, and when it came.
-    refusal: Option<(Micros, String)>,
+    pub(crate) refusal: Option<(Micros, String)>,
     pub(crate) process: Process<String>,
+    /// `None` without the restart guard.
+    pub(crate) standing: Option<Standing>,
+    /// What this server has last said about its cluster, on the present connection.
+    pub(crate) view: Option<ClusterView>,
+    pub(crate) is_asked_for_view: bool,
+    /// When a reading has last shown that the server may have lost keys.
+    risk_seen_at: Option<Micros>,
     /// When to send releases again that the server refused.
     pub(crate) retry_releases_at: Option<Micros>,
     capabilities: Capabilities,
@@ -147,7 +166,7 @@ impl Node {
     pub(crate) fn new(
         name: String,
         connection: Connection,
-        (max_ttl, fresh_until): (Option<Span>, Option<Micros>),
+        (guard, fresh_until): (Option<GuardSettings>, Option<Micros>),
         (silence_timeout, ttl): (Duration, Duration),
         replicas: Replicas,
         clock: Clock,
@@ -158,7 +177,11 @@ impl Node {
             connection,
             error: None,
             refusal: None,
-            process: Process::new(max_ttl, fresh_until),
+            process: Process::new(fresh_until),
+            standing: guard.map(Standing::new),
+            view: None,
+            is_asked_for_view: false,
+            risk_seen_at: None,
             retry_releases_at: None,
             capabilities: Capabilities::default(),
             has_dropped_set_ifeq: false,
@@ -188,6 +211,11 @@ impl Node {
             && let Some((replicas, timeout)) = self.replicas.wait()
         {
             self.send(Request::Wait, |out| resp::wait(out, replicas, timeout));
+        }
+        if self.connection.is_up()
+            && let Some(reading) = self.standing.as_mut().and_then(Standing::reading_behind)
+        {
+            self.send(Request::Standing(reading), resp::info_stats);
         }
         let event = self.connection.poll(cx, now);
         if let Poll::Ready(ConnectionEvent::Up(_) | ConnectionEvent::Reply(_)) = event {
@@ -452,6 +480,7 @@ impl Node {
     fn expect_reply(&mut self, offset: u64, request: Request) {
         if let Request::Lease(_, command) | Request::Counter(_, command) = request {
             self.replicas.confirmations.sent(command);
+            self.standing.iter_mut().for_each(|standing| standing.sent(command));
         }
         let sent_at = if metrics::ENABLED { self.clock.now() } else { Micros::default() };
         self.unanswered.push_back(SentRequest { offset, sent_at, request });
@@ -477,6 +506,7 @@ impl Node {
                 *id = LeaseId::NONE;
             }
         }
+        self.standing.iter_mut().for_each(|it| it.held.retain(|held| is_here(held.id)));
         self.replicas.confirmations.forget_leases(is_here);
     }
 
@@ -497,29 +527,100 @@ impl Node {
             // The handshake has seen that it is a primary.
             self.read_only_connections = None;
         }
+        let intact_since = self.process.intact_since();
         self.process.report_requested(self.connection.handshake_started);
         let features = format!("{:?} {:?}", self.connection.server(), server.process_id);
         self.process.describe(features, server.lacks_marker);
-        self.process.connected(now, server.identity())
+        let change = self.process.connected(now, server.identity());
+        if let Some(standing) = &mut self.standing {
+            let times = (self.connection.handshake_started, now);
+            let is_first = standing.history.epoch().is_none();
+            standing.connected(server, self.process.intact_since(), times);
+            if self.process.intact_since() != intact_since && !is_first {
+                standing.loss_seen_at = now;
+            }
+        }
+        change
+    }
+
+    /// Reads `INFO` again, if the last reading will soon be too old.
+    pub(crate) fn read_standing(&mut self, now: Micros) {
+        if self.connection.is_up()
+            && let Some(reading) = self.standing.as_mut().and_then(|it| it.reading_before(now))
+        {
+            self.send(Request::Standing(reading), resp::info);
+        }
+    }
+
+    /// Asks this primary of a cluster which servers the others are.
+    pub(crate) fn ask_for_view(&mut self, now: Micros) {
+        if self.connection.is_up() && self.standing.is_some() && !self.is_asked_for_view {
+            self.is_asked_for_view = true;
+            self.send(Request::View(now), resp::cluster_nodes);
+        }
+    }
+
+    /// Takes over what the Sentinels have last said about the connected server, if the node has any.
+    pub(crate) fn confirm_by_sentinels(&mut self, now: Micros) {
+        if let (Some(standing), Some((sentinels, server))) =
+            (&mut self.standing, self.connection.sentinels_and_server())
+        {
+            standing.confirm(sentinels.confirmation(
+                &standing.settings.applied_rule(),
+                server,
+                now,
+            ));
+        }
+    }
+
+    /// Why the witnesses do not confirm the server at `now`, if they do not.
+    pub(crate) fn doubt(&self, now: Micros) -> Option<String> {
+        let standing = self.standing.as_ref().filter(|it| !it.is_confirmed(now))?;
+        Some(match self.connection.sentinels_and_server() {
+            Some((sentinels, server)) => sentinels.doubt(&standing.settings.rule, server, now),
+            None if let Some(refusal) = &standing.view_refusal => refusal.clone(),
+            None => "no majority of the cluster's primaries names it; the client must reach most of them".to_owned(),
+        })
+    }
+
+    /// Whether the client still waits to learn how long it must wait for this server.
+    pub(crate) fn is_learning_tenure(&self, now: Micros) -> bool {
+        let Some(standing) = &self.standing else { return false };
+        let sentinels = self.connection.sentinels_and_server();
+        self.is_asked_for_view
+            || standing.marker == Marker::Reading
+            || !standing.is_confirmed(now) && sentinels.is_some_and(|(it, _)| it.is_starting())
+    }
+
+    /// From when on a new lock with the client's own TTL can count here.
+    pub(crate) fn grants_from(&self) -> Micros {
+        self.standing.as_ref().map_or(Micros(i64::MIN), |it| it.counts_from(it.usual_purpose()))
+    }
+
+    /// Call this when a reading shows that the server may have lost keys. Returns whether the one before that did is
+    /// more than a term ago.
+    pub(crate) fn note_risk(&mut self, now: Micros) -> bool {
+        self.risk_seen_at.replace(now).is_none_or(|before| now.since(before) > TERM)
     }
 
     /// Warns once if a failover can repeat a fencing token.
     pub(crate) fn warn_about_fencing(&mut self) {
         if self.connection.has_sentinels()
             && self.replicas.needed() == 0
+            && self.standing.is_none()
             && !std::mem::replace(&mut self.has_warned_about_fencing, true)
         {
             tracing::warn!(
                 node = self.name,
-                "during a failover, two holders can get the same fencing token; wait for all replicas \
-                 (Builder::replicas), or let the storage reject an equal token from another holder"
+                "during a failover, two holders can get the same fencing token; keep the restart guard on, \
+                 or wait for all replicas (Builder::replicas)"
             );
         }
     }
 
     /// Warns once, and again if the permissions change.
     fn report_missing_permissions(&mut self, server: &ServerInfo) {
-        let missing = server.missing_permissions(self.process.has_restart_guard());
+        let missing = server.missing_permissions(self.standing.is_some());
         if missing != self.missing_permissions {
             for permission in &missing {
                 tracing::warn!(node = self.name, "{permission}");
@@ -562,14 +663,24 @@ impl Node {
                 | Request::HolderTtl
                 | Request::Wait
                 | Request::Info
-                | Request::Probe => {}
+                | Request::Probe
+                | Request::Standing(_)
+                | Request::View(_)
+                | Request::Slots
+                | Request::ReadMarker
+                | Request::WriteMarker => {}
             }
         }
         may_run |= self.replicas.disconnected();
+        // To its lease, a command whose answer was held back is unanswered too.
+        let held = self.standing.as_mut().map(|standing| std::mem::take(&mut standing.held));
+        may_run |= held.iter().flatten().any(|held| held.command != Command::Release);
         if self.connection.is_up() {
             self.process.disconnected(self.last_answer, may_run);
         }
         self.lookups.clear();
+        self.view = None;
+        self.is_asked_for_view = false;
         self.loading_script = false;
         self.worst_answer = None;
         self.would_accept_script = false;

@@ -270,6 +270,14 @@ pub(crate) fn info(out: &mut Vec<u8>) {
     write_command(out, &[b"INFO"]);
 }
 
+pub(crate) fn info_stats(out: &mut Vec<u8>) {
+    write_command(out, &[b"INFO", b"stats"]);
+}
+
+pub(crate) fn cluster_nodes(out: &mut Vec<u8>) {
+    write_command(out, &[b"CLUSTER", b"NODES"]);
+}
+
 pub(crate) fn load_script(out: &mut Vec<u8>, script: &str) {
     redis::cmd("SCRIPT").arg("LOAD").arg(script).write_packed_command(out);
 }

@@ -1,5 +1,7 @@
-//! Watches the Sentinels of a node, to learn of a new primary while the old one still answers.
+//! Watches the Sentinels of a node, to learn of a new primary while the old one still answers. They are also its
+//! [witnesses](crate::protocol::tenure).
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
@@ -10,12 +12,16 @@ use redis::{ConnectionAddr, Value};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
+use crate::clock::Clock;
 use crate::connect_error::NodeError;
 use crate::endpoint::{Discovery, Endpoint, display_address};
 use crate::net::connection::BufferedStream;
 use crate::net::discovery::{self, next_reply, primary_address, primary_question};
 use crate::net::resp;
 use crate::protocol::primary::Announcements;
+use crate::protocol::tenure::mutants::Mutated;
+use crate::protocol::tenure::{Confirmation, Naming, Rule, TERM};
+use crate::protocol::{Instant, Micros};
 
 /// The Sentinel that leads a failover names the new primary from `+promoted-slave` on. It publishes
 /// `+switch-master` only when the other replicas follow; the other Sentinels do so as soon as they hear.
@@ -31,8 +37,21 @@ const SILENCE_MAX: Duration = Duration::from_millis(300);
 /// A server that refuses many commands causes no more than one question in this time.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The number of a Sentinel, and the address and epoch of the primary unless it gave none.
-type News = (usize, Option<(ConnectionAddr, u64)>);
+/// The number of a Sentinel, and unless it gave no answer, the address and epoch of the primary and its testimony.
+type News = (usize, Option<(ConnectionAddr, u64, Testimony)>);
+
+/// What one Sentinel has said as a witness.
+#[derive(Clone)]
+struct Testimony {
+    /// Its `MYID`, because two addresses may lead to one Sentinel. Its address if it does not tell.
+    id: String,
+    /// The server that it names. During a failover, the leader names the old one here for longer than in its
+    /// announcements.
+    server: String,
+    naming: Naming<Micros>,
+    /// How many Sentinels it knows of, with itself.
+    sentinels: usize,
+}
 
 /// One connection to each Sentinel in the URL.
 pub(crate) struct Sentinels {
@@ -40,11 +59,17 @@ pub(crate) struct Sentinels {
     news: mpsc::UnboundedReceiver<News>,
     doubt: watch::Sender<()>,
     pub(crate) announcements: Announcements<ConnectionAddr>,
+    /// The address of each Sentinel in the URL, and its latest testimony.
+    testimonies: Vec<(String, Option<Testimony>)>,
+    /// Those that have neither answered nor failed yet.
+    unheard: BTreeSet<usize>,
+    /// The number of all Sentinels. It never shrinks, because one that has been reset knows of no others.
+    witnesses: usize,
 }
 
 impl Sentinels {
     /// `None` if the node has no Sentinels. `limit` is how long each may take to answer.
-    pub(crate) fn of(endpoint: &Endpoint, limit: Duration) -> Option<Sentinels> {
+    pub(crate) fn of(endpoint: &Endpoint, limit: Duration, clock: &Clock) -> Option<Sentinels> {
         let Discovery::Sentinel { sentinels, primary, .. } = &endpoint.discovery else {
             return None;
         };
@@ -59,6 +84,8 @@ impl Sentinels {
                 limit,
                 news: sender.clone(),
                 doubt: doubt.subscribe(),
+                clock: clock.clone(),
+                testimony: None,
                 is_failing: false,
                 has_refused: false,
             };
@@ -69,6 +96,9 @@ impl Sentinels {
             news,
             doubt,
             announcements: Announcements::default(),
+            testimonies: sentinels.iter().map(|it| (display_address(it), None)).collect(),
+            unheard: (0..sentinels.len()).collect(),
+            witnesses: sentinels.len(),
         })
     }
 
@@ -80,12 +110,64 @@ impl Sentinels {
         let mut has_news = false;
         while let Ok((sentinel, answer)) = self.news.try_recv() {
             has_news = true;
+            self.unheard.remove(&sentinel);
             match answer {
-                Some((address, epoch)) => self.announcements.announced(sentinel, address, epoch),
+                Some((address, epoch, testimony)) => {
+                    self.announcements.announced(sentinel, address, epoch);
+                    self.witnesses = self.witnesses.max(testimony.sentinels);
+                    self.testimonies[sentinel].1 = Some(testimony);
+                }
                 None => self.announcements.unreachable(sentinel),
             }
         }
         has_news
+    }
+
+    /// Whether a majority of the Sentinels names `server`, and since when.
+    pub(crate) fn confirmation(
+        &self,
+        rule: &Mutated,
+        server: &str,
+        now: Micros,
+    ) -> Option<Confirmation<Micros>> {
+        let testimonies = self.testimonies.iter().filter_map(|(_, testimony)| testimony.as_ref());
+        let mut naming: Vec<&Testimony> = testimonies.filter(|it| it.server == server).collect();
+        naming.sort_unstable_by_key(|it| (&it.id, std::cmp::Reverse(it.naming.asked_at)));
+        naming.dedup_by_key(|it| &it.id);
+        let mut namings = Vec::from_iter(naming.iter().map(|it| it.naming));
+        rule.confirmation(&mut namings, self.witnesses, now)
+    }
+
+    /// Why there is no [confirmation](Self::confirmation), and what to do.
+    pub(crate) fn doubt(&self, rule: &Rule, server: &str, now: Micros) -> String {
+        let mut problems = Vec::new();
+        let mut ids = Vec::new();
+        for (address, testimony) in &self.testimonies {
+            match testimony.as_ref().filter(|it| now.since(it.naming.asked_at) < rule.lasts) {
+                None => problems.push(format!("{address} does not answer")),
+                Some(it) if it.server != server => {
+                    problems.push(format!("{address} names {}", it.server))
+                }
+                Some(it) if ids.contains(&&it.id) => {
+                    problems.push(format!("{address} is listed twice"))
+                }
+                Some(it) => ids.push(&it.id),
+            }
+        }
+        if let missing @ 1.. = self.witnesses - self.testimonies.len() {
+            problems.push(format!("the URL lacks {missing}"));
+        }
+        format!(
+            "no majority of the {} Sentinels names {server}: {}; list each of them in the URL, and keep most of \
+             them running",
+            self.witnesses,
+            problems.join(", ")
+        )
+    }
+
+    /// Whether the first question to some Sentinel is still open.
+    pub(crate) fn is_starting(&self) -> bool {
+        !self.unheard.is_empty()
     }
 
     /// Asks all of them soon.
@@ -103,6 +185,9 @@ struct Watcher {
     limit: Duration,
     news: mpsc::UnboundedSender<News>,
     doubt: watch::Receiver<()>,
+    clock: Clock,
+    /// The latest one.
+    testimony: Option<Testimony>,
     /// These two keep a warning from being repeated.
     is_failing: bool,
     has_refused: bool,
@@ -128,14 +213,20 @@ impl Watcher {
         let limit = self.limit;
         let mut stream =
             discovery::open_sentinel(&self.endpoint, &self.address, &self.primary, limit).await?;
-        let mut answer =
-            timeout(limit, self.ask(&mut stream)).await.map_err(|_| NodeError::Silent(limit))?;
+        redis::cmd("SENTINEL").arg("MYID").write_packed_command(&mut stream.output);
+        let reply = timeout(limit, next_reply(&mut stream)).await;
+        let reply = reply.map_err(|_| NodeError::Silent(limit))??;
+        let has_id = matches!(reply, Value::BulkString(_));
+        let id = if has_id { resp::text(&reply) } else { display_address(&self.address) };
+        let mut answer = timeout(limit, self.ask(&mut stream, &id))
+            .await
+            .map_err(|_| NodeError::Silent(limit))?;
         loop {
             let was_notified = answer?;
             if !was_notified {
                 self.wait_for_reason(&mut stream).await?;
             }
-            match timeout(SILENCE_MAX.min(limit), self.ask(&mut stream)).await {
+            match timeout(SILENCE_MAX.min(limit), self.ask(&mut stream, &id)).await {
                 Ok(next) => answer = next,
                 Err(_) => return Ok(()),
             }
@@ -159,7 +250,8 @@ impl Watcher {
     ///
     /// A subscriber cannot ask, so it leaves its channels and joins them again. The Sentinel reads all
     /// these commands at once, and publishes nothing in between.
-    async fn ask(&mut self, stream: &mut BufferedStream) -> Result<bool, NodeError> {
+    async fn ask(&mut self, stream: &mut BufferedStream, id: &str) -> Result<bool, NodeError> {
+        let asked_at = self.clock.now();
         self.doubt.mark_unchanged();
         let out = &mut stream.output;
         CHANNELS.iter().for_each(|channel| resp::unsubscribe(out, channel));
@@ -183,8 +275,10 @@ impl Watcher {
             &self.primary,
             &replies[CHANNELS.len() + 1],
         )?;
-        let epoch = config_epoch(&replies[CHANNELS.len()]).unwrap_or(0);
-        let _ = self.news.send((self.number, Some((address, epoch))));
+        let state = &replies[CHANNELS.len()];
+        let epoch = field(state, "config-epoch").unwrap_or(0);
+        let testimony = self.testify(id, state, &address, asked_at);
+        let _ = self.news.send((self.number, Some((address, epoch, testimony))));
         self.is_failing = false;
         if let Some(refusal) = replies.iter().find(|reply| matches!(reply, Value::ServerError(_)))
             && !std::mem::replace(&mut self.has_refused, true)
@@ -192,15 +286,46 @@ impl Watcher {
             tracing::warn!(
                 sentinel = display_address(&self.address),
                 reply = resp::text(refusal),
-                "a failover may be noticed late; permit +sentinel|master +subscribe +unsubscribe &* at this Sentinel"
+                "a failover may be noticed late, and each new client waits for its first lock; permit +sentinel|master +subscribe +unsubscribe &* at this Sentinel"
             );
         }
         Ok(was_notified)
     }
+
+    /// `state` is the reply to `SENTINEL MASTER`, which has just arrived. If that was refused, the Sentinel has only
+    /// `announced` an address, and the client knows no more than for how long it has heard that one itself.
+    fn testify(
+        &mut self,
+        id: &str,
+        state: &Value,
+        announced: &ConnectionAddr,
+        asked_at: Micros,
+    ) -> Testimony {
+        let now = self.clock.now();
+        let monitored = field::<String>(state, "ip").zip(field(state, "port"));
+        let monitored = monitored
+            .map(|(host, port)| self.endpoint.address_map.resolve(&self.address, &host, port));
+        let server = display_address(monitored.as_ref().unwrap_or(announced));
+        let since = match field::<i64>(state, "role-reported-time") {
+            Some(ms) if field::<String>(state, "role-reported").as_deref() == Some("master") => {
+                // The Sentinel subtracts two times that are both rounded down.
+                now.plus(-ms.saturating_sub(1).max(0).saturating_mul(1_000))
+            }
+            Some(_) => now,
+            None => {
+                let continues =
+                    |it: &&Testimony| it.server == server && now.since(it.naming.asked_at) < TERM;
+                self.testimony.as_ref().filter(continues).map_or(now, |it| it.naming.since)
+            }
+        };
+        let sentinels = field::<usize>(state, "num-other-sentinels").unwrap_or(0).saturating_add(1);
+        let naming = Naming { since, asked_at };
+        self.testimony.insert(Testimony { id: id.to_owned(), server, naming, sentinels }).clone()
+    }
 }
 
-/// Reads the epoch from the reply to `SENTINEL MASTER`.
-fn config_epoch(reply: &Value) -> Option<u64> {
-    let (_, epoch) = reply.as_map_iter()?.find(|(name, _)| resp::text(name) == "config-epoch")?;
-    resp::text(epoch).parse().ok()
+/// A field in the reply to `SENTINEL MASTER`.
+fn field<T: std::str::FromStr>(reply: &Value, wanted: &str) -> Option<T> {
+    let (_, value) = reply.as_map_iter()?.find(|(name, _)| resp::text(name) == wanted)?;
+    resp::text(value).parse().ok()
 }

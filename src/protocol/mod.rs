@@ -69,8 +69,8 @@
 //!
 //! Read them in this order: [`validity`] (the drift formula), [`round`] (one command to N nodes),
 //! [`lease`] (the state machine), [`managed`] (with renewals and fencing), [`renewal`], [`denial`] and
-//! [`retry`] (when to try again), [`sharing`] (when other clients get the lock), [`process`] and
-//! [`restart_guard`] (which server process replies, and since when its replies count), [`primary`] (which server
+//! [`retry`] (when to try again), [`sharing`] (when other clients get the lock), [`process`],
+//! [`restart_guard`] and [`tenure`] (which server process replies, and since when its replies count), [`primary`] (which server
 //! to use during a failover), [`replicas`] (which replies a `WAIT` confirms), [`placement`] (which shard of a
 //! cluster to use), [`several_keys`], [`permissions`] (which commands a server is sent) and their
 //! [`scripts`].
@@ -106,6 +106,7 @@ mod serde_impls;
 pub mod several_keys;
 pub mod sharing;
 pub mod slots;
+pub mod tenure;
 pub mod validity;
 
 pub use answer::{Answer, Command};

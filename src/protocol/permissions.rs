@@ -41,17 +41,18 @@ pub enum RedisCommand {
     Unsubscribe,
     Select,
     ClusterSlots,
+    ClusterNodes,
     Asking,
 }
 
 use RedisCommand::{
-    Asking, ClientId, ClientKill, ClusterSlots, Del, DelEx, DelIfEq, Eval, EvalSha, Get, Info,
-    Msetex, Pexpire, Pttl, Publish, ScriptLoad, Select, Set, SetIfEq, Subscribe, Unsubscribe, Wait,
-    Xadd,
+    Asking, ClientId, ClientKill, ClusterNodes, ClusterSlots, Del, DelEx, DelIfEq, Eval, EvalSha,
+    Get, Info, Msetex, Pexpire, Pttl, Publish, ScriptLoad, Select, Set, SetIfEq, Subscribe,
+    Unsubscribe, Wait, Xadd,
 };
 
 /// Each command with its name, in the order of the enum.
-const NAMES: [(RedisCommand, &str); 23] = [
+const NAMES: [(RedisCommand, &str); 24] = [
     (Set, "SET"),
     (SetIfEq, "SET"),
     (Get, "GET"),
@@ -74,6 +75,7 @@ const NAMES: [(RedisCommand, &str); 23] = [
     (Unsubscribe, "UNSUBSCRIBE"),
     (Select, "SELECT"),
     (ClusterSlots, "CLUSTER SLOTS"),
+    (ClusterNodes, "CLUSTER NODES"),
     (Asking, "ASKING"),
 ];
 
@@ -207,7 +209,7 @@ pub enum Feature {
     Kill,
     /// Use a database other than 0.
     Database,
-    /// Find the shard of a key.
+    /// Find the shard of a key, and ask the other primaries about it.
     Cluster,
 }
 
@@ -246,7 +248,7 @@ impl Feature {
             Feature::Uptime => const { &[Way::new(Info, &[])] },
             Feature::Kill => const { &[Way::new(ClientKill, &[ClientId])] },
             Feature::Database => const { &[Way::new(Select, &[])] },
-            Feature::Cluster => const { &[Way::new(ClusterSlots, &[Asking])] },
+            Feature::Cluster => const { &[Way::new(ClusterSlots, &[ClusterNodes, Asking])] },
         }
     }
 

@@ -1,12 +1,12 @@
 //! The server process behind a node, as far as a client knows it: its identity, whether it may have
-//! lost keys, when its replies start to count, and which failed connections to it may still execute
+//! lost keys, since when it has kept them, and which failed connections to it may still execute
 //! commands.
 
 use alloc::vec::Vec;
 
 use super::answer::Answer;
 use super::instant::{Instant, Micros, Span};
-use super::restart_guard::{certain_uptime_s, counts_from};
+use super::restart_guard::certain_uptime_s;
 
 const SECOND: Span = 1_000_000;
 
@@ -64,8 +64,6 @@ pub enum DataLoss {
 /// clock, in microseconds.
 #[derive(Clone, Debug)]
 pub struct Process<P> {
-    /// The longest TTL of any client, or `None` without a restart guard.
-    max_ttl: Option<Span>,
     /// The first process has forgotten no lease, however young it is, if it had started by then.
     fresh_until: Option<Micros>,
     hello: ServerIdentity<P>,
@@ -81,8 +79,7 @@ pub struct Process<P> {
     features: Option<P>,
     /// Whether the process of the next connection looks like that of the last one.
     looks_same: bool,
-    started: Micros,
-    counts_from: Micros,
+    intact_since: Micros,
     /// Client ids of failed connections on which a command may still run.
     failed_connections: Vec<i64>,
     /// Whether there are such connections whose id is not known or that the server refused to kill.
@@ -94,9 +91,8 @@ pub struct Process<P> {
 impl<P: PartialEq> Process<P> {
     /// Creates the state before the first connection. The first process counts at once if it is
     /// known to have started by `fresh_until`: the user declares that no lease was lost until then.
-    pub fn new(max_ttl: Option<Span>, fresh_until: Option<Micros>) -> Process<P> {
+    pub fn new(fresh_until: Option<Micros>) -> Process<P> {
         Process {
-            max_ttl,
             fresh_until,
             hello: ServerIdentity {
                 process: None,
@@ -111,17 +107,11 @@ impl<P: PartialEq> Process<P> {
             last_answer: None,
             features: None,
             looks_same: false,
-            started: Micros::default(),
-            counts_from: Micros(i64::MIN),
+            intact_since: Micros(i64::MIN),
             failed_connections: Vec::new(),
             unkillable: false,
             pending_kills: 0,
         }
-    }
-
-    /// Whether a restart guard applies to it.
-    pub fn has_restart_guard(&self) -> bool {
-        self.max_ttl.is_some()
     }
 
     /// Whether the server says how long it has been running.
@@ -139,14 +129,10 @@ impl<P: PartialEq> Process<P> {
         self.hello.process.get_or_insert(process);
     }
 
-    /// The latest time at which the process can have started.
-    pub fn started(&self) -> Micros {
-        self.started
-    }
-
-    /// When its replies start to count (see [`restart_guard`](super::restart_guard)).
-    pub fn counts_from(&self) -> Micros {
-        self.counts_from
+    /// The latest time at which the process can have started, or lost keys in a way that a new connection shows.
+    /// The earliest possible moment if it is fresh.
+    pub fn intact_since(&self) -> Micros {
+        self.intact_since
     }
 
     /// Whether commands of failed connections may still run and cannot be stopped with
@@ -181,12 +167,13 @@ impl<P: PartialEq> Process<P> {
     }
 
     /// Call this after [`connected`](Self::connected) has returned `change`. `fails_over` is whether the
-    /// client follows Sentinels, so that any connection may lead to another server.
-    pub fn recheck(&self, change: Change, fails_over: bool, now: Micros) -> Recheck {
+    /// client follows Sentinels, so that any connection may lead to another server. `counts_renewals` is whether
+    /// a renewal there can count before new locks do.
+    pub fn recheck(&self, change: Change, fails_over: bool, counts_renewals: bool) -> Recheck {
         let has_changed = change.new_process || change.data_loss.is_some();
         if !has_changed && self.identity().is_some() {
             Recheck::None
-        } else if fails_over || has_changed && self.counts_from <= now {
+        } else if fails_over || has_changed && counts_renewals {
             Recheck::All
         } else {
             Recheck::Renewing
@@ -229,7 +216,7 @@ impl<P: PartialEq> Process<P> {
         let data_loss = if same.unwrap_or(has_kept_running) {
             // Otherwise, what was known about the process stays true, whatever its clock shows now.
             if data_loss.is_some_and(|it| !matches!(it, DataLoss::ClockStep(..=0))) {
-                self.ignore_if_younger(0, now);
+                self.note_uptime(0, now);
             }
             data_loss
         } else {
@@ -266,21 +253,17 @@ impl<P: PartialEq> Process<P> {
         // have lost a lock that was granted a moment ago.
         let uptime = certain_uptime_s(reported_s).saturating_mul(SECOND);
         let is_possible = !self.is_older_than_last_answer(now);
-        self.ignore_if_younger(if is_possible { reported_s } else { 0 }, now);
+        self.note_uptime(if is_possible { reported_s } else { 0 }, now);
         // A former replica may have been promoted just now.
         let primary_for = if self.hello.was_replica { 0 } else { uptime };
         if self.fresh_until.take().is_some_and(|until| now.since(until) <= primary_for) {
-            self.counts_from = Micros(i64::MIN);
+            self.intact_since = Micros(i64::MIN);
         }
         (!is_possible).then_some(DataLoss::ImpossibleUptime)
     }
 
-    /// Ignores the process until `max_ttl` after its start.
-    fn ignore_if_younger(&mut self, uptime_s: i64, now: Micros) {
-        let uptime = certain_uptime_s(uptime_s).saturating_mul(SECOND);
-        self.started = now.plus(-uptime_s.saturating_mul(SECOND));
-        self.counts_from =
-            self.max_ttl.map_or(Micros(i64::MIN), |max_ttl| counts_from(now, uptime, max_ttl));
+    fn note_uptime(&mut self, uptime_s: i64, now: Micros) {
+        self.intact_since = now.plus(-certain_uptime_s(uptime_s).saturating_mul(SECOND));
     }
 
     /// Call this when the connection has failed. `last_answer` is when the last reply arrived on it,
@@ -340,24 +323,27 @@ mod tests {
 
     #[test]
     fn a_process_counts_when_it_is_older_than_any_lease() {
-        let mut node = Process::new(Some(MAX_TTL), None);
+        let mut node = Process::new(None);
         assert_eq!(node.connected(Micros(0), hello('a', 11, 1)), Change::default());
-        assert_eq!(node.counts_from(), Micros(20 * SECOND));
+        assert_eq!(node.intact_since().plus(MAX_TTL), Micros(20 * SECOND));
         assert_eq!(node.connected(Micros(SECOND), hello('b', 0, 1)), new_process(None));
-        assert_eq!(node.counts_from(), Micros(31 * SECOND));
+        assert_eq!(node.intact_since().plus(MAX_TTL), Micros(31 * SECOND));
         assert_eq!(node.connected(Micros(5 * SECOND), hello('b', 4, 2)), Change::default());
-        assert_eq!(node.counts_from(), Micros(31 * SECOND));
+        assert_eq!(node.intact_since().plus(MAX_TTL), Micros(31 * SECOND));
     }
 
     /// Connects to the same process twice, 100 seconds apart. Returns what the second connection
     /// reveals, and whether the node is ignored from then on.
     fn reconnect(second: ServerIdentity<char>) -> (Option<DataLoss>, bool) {
-        let mut node = Process::new(Some(MAX_TTL), None);
+        let mut node = Process::new(None);
         node.connected(Micros(0), hello('a', 1_000, 1));
         let change = node.connected(Micros(100 * SECOND), second);
         assert!(!change.new_process);
-        assert!(node.counts_from() <= Micros(0) || node.counts_from() == Micros(130 * SECOND));
-        (change.data_loss, node.counts_from() > Micros(0))
+        assert!(
+            node.intact_since().plus(MAX_TTL) <= Micros(0)
+                || node.intact_since().plus(MAX_TTL) == Micros(130 * SECOND)
+        );
+        (change.data_loss, node.intact_since().plus(MAX_TTL) > Micros(0))
     }
 
     #[test]
@@ -391,12 +377,16 @@ mod tests {
         for (uptime_s, counts_from_s, data_loss) in
             [(0, 130, None), (11, 120, None), (12, 130, impossible), (86_400, 130, impossible)]
         {
-            let mut node = Process::new(Some(MAX_TTL), None);
+            let mut node = Process::new(None);
             node.connected(Micros(0), hello('a', 86_400, 1));
             node.disconnected(Micros(90 * SECOND), false);
             let change = node.connected(Micros(100 * SECOND), hello('b', uptime_s, 1));
             assert_eq!(change, new_process(data_loss));
-            assert_eq!(node.counts_from(), Micros(counts_from_s * SECOND), "{uptime_s}");
+            assert_eq!(
+                node.intact_since().plus(MAX_TTL),
+                Micros(counts_from_s * SECOND),
+                "{uptime_s}"
+            );
         }
     }
 
@@ -413,24 +403,28 @@ mod tests {
             // It may have restarted right after the first connection.
             (report('a', 10), 'p', false, 0, false),
         ] {
-            let mut node = Process::new(Some(MAX_TTL), Some(Micros(0)));
+            let mut node = Process::new(Some(Micros(0)));
             node.describe('p', false);
             node.connected(Micros(0), report('a', 0));
             node.disconnected(Micros(last_answer_s * SECOND), true);
             node.describe(features, is_other);
             node.connected(Micros(10 * SECOND), second);
-            assert_eq!(node.counts_from() <= Micros(0), counts, "{second:?} {features} {is_other}");
+            assert_eq!(
+                node.intact_since().plus(MAX_TTL) <= Micros(0),
+                counts,
+                "{second:?} {features} {is_other}"
+            );
             assert!(node.kill().is_empty());
         }
     }
 
     #[test]
     fn only_the_first_process_of_a_fresh_server_counts_at_once() {
-        let mut node = Process::new(Some(MAX_TTL), Some(Micros(0)));
+        let mut node = Process::new(Some(Micros(0)));
         node.connected(Micros(0), hello('a', 1, 1));
-        assert!(node.counts_from() <= Micros(0));
+        assert!(node.intact_since().plus(MAX_TTL) <= Micros(0));
         node.connected(Micros(SECOND), hello('b', 0, 1));
-        assert_eq!(node.counts_from(), Micros(31 * SECOND));
+        assert_eq!(node.intact_since().plus(MAX_TTL), Micros(31 * SECOND));
     }
 
     #[test]
@@ -438,17 +432,17 @@ mod tests {
         for (uptime_s, was_replica, is_fresh) in
             [(4, false, true), (3, false, false), (4, true, false)]
         {
-            let mut node = Process::new(Some(MAX_TTL), Some(Micros(5 * SECOND)));
+            let mut node = Process::new(Some(Micros(5 * SECOND)));
             node.client_ready(Micros(SECOND));
             let report = ServerIdentity { was_replica, ..hello('a', uptime_s, 1) };
             node.connected(Micros(4 * SECOND), report);
-            assert_eq!(node.counts_from() <= Micros(0), is_fresh, "{report:?}");
+            assert_eq!(node.intact_since().plus(MAX_TTL) <= Micros(0), is_fresh, "{report:?}");
         }
     }
 
     #[test]
     fn a_clock_step_is_what_slow_reports_cannot_explain() {
-        let mut node = Process::new(Some(MAX_TTL), None);
+        let mut node = Process::new(None);
         node.report_requested(Micros(0));
         node.connected(Micros(4 * SECOND), hello('a', 0, 1));
         node.report_requested(Micros(100 * SECOND));
@@ -461,7 +455,7 @@ mod tests {
 
     #[test]
     fn failed_connections_are_killed_and_forgotten_after_the_last_reply() {
-        let mut node = Process::new(None, None);
+        let mut node = Process::new(None);
         node.connected(Micros(0), hello('a', 0, 7));
         node.disconnected(Micros(0), true);
         node.connected(Micros(0), hello('a', 0, 8));
@@ -475,7 +469,7 @@ mod tests {
 
     #[test]
     fn a_refused_or_impossible_kill_is_remembered_until_the_process_ends() {
-        let mut node = Process::new(None, None);
+        let mut node = Process::new(None);
         node.connected(Micros(0), hello('a', 0, 7));
         node.disconnected(Micros(0), true);
         node.connected(Micros(0), hello('a', 0, 8));

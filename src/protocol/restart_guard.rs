@@ -14,13 +14,18 @@
 //! failover to another server, and if the server's clock was set after its start. A client notices
 //! it only if it was connected before. For its first connection to a node, this assumes that the
 //! uptime is not overestimated, and in any case that all clients use the same `max_ttl`.
+//! [`tenure`](super::tenure) extends the guard to failovers and evictions.
 
 use super::instant::{Instant, Span};
+use super::tenure::{Confirmation, Purpose, Rule, Tenure};
 
 /// When the replies of a node start to count, on the client's clock. Its process had been up for
-/// `uptime` at `now`.
+/// `uptime` at `now`. This is the rule of [tenure](super::tenure) without witnesses.
 pub fn counts_from<I: Instant>(now: I, uptime: Span, max_ttl: Span) -> I {
-    now.plus((max_ttl - uptime).max(0))
+    let started = now.plus(-uptime);
+    let confirmation = Confirmation { since: started, until: now };
+    let tenure = Tenure { intact_since: started, confirmation };
+    Rule { term: 0, lasts: 0 }.counts_from(&tenure, Purpose::Grant(max_ttl)).max(now)
 }
 
 /// The minimum uptime, in seconds, of a process that reports `reported_s`. Redis subtracts two

@@ -14,7 +14,7 @@ use crate::net::node::Node;
 use crate::net::resp;
 use crate::net::topology::Topology;
 use crate::protocol::placement::{OwnerReply, Placement};
-use crate::protocol::{Answer, Command, Input};
+use crate::protocol::{Answer, Command, Input, Micros};
 use crate::task::Task;
 use crate::task::lease_table::LeaseId;
 
@@ -27,6 +27,8 @@ pub(crate) struct Cluster {
     version: u64,
     /// Leases that must go to another shard, although their slot has not moved: after `ASK`, and back.
     redirected: Vec<LeaseId>,
+    /// When the primaries were last asked about each other.
+    pub(super) witnesses_asked_at: Micros,
     /// Creates the node of a shard.
     new_node: Box<dyn Fn(usize) -> Node + Send>,
 }
@@ -37,7 +39,25 @@ impl Cluster {
         new_node: impl Fn(usize) -> Node + Send + 'static,
     ) -> Cluster {
         let (version, redirected) = (0, Vec::new());
-        Cluster { topology, version, redirected, new_node: Box::new(new_node) }
+        Cluster {
+            topology,
+            version,
+            redirected,
+            witnesses_asked_at: Micros(i64::MIN),
+            new_node: Box::new(new_node),
+        }
+    }
+
+    /// Whether the client expects this shard to own slots.
+    pub(super) fn has_slots(&self, shard: usize) -> bool {
+        self.topology.has_slots(shard)
+    }
+
+    /// Handles the reply of a shard to `CLUSTER SLOTS`.
+    pub(super) fn slots_announced(&self, shard: usize, reply: &Value) {
+        if let Some(server) = self.topology.primary(shard) {
+            self.topology.update(reply, &server);
+        }
     }
 
     /// The shard that owns a key, if any does.

@@ -42,6 +42,8 @@ pub(crate) struct LeaseState {
     pub(crate) request: RequestId,
     /// The entry of this lease in the table's list of deadlines. The deadline may be later.
     pub(crate) stored_deadline: Option<Micros>,
+    /// When the latest round began that a majority has granted.
+    pub(crate) last_counted_round: Micros,
     /// `None` after a denied attempt: the waiter then goes on to another attempt.
     waiter: Option<Box<Waiter>>,
     /// The waiter of a denied attempt, until the denial is final.
@@ -90,6 +92,7 @@ impl LeaseState {
             config: Arc::clone(&waiter.config),
             request: waiter.request,
             stored_deadline: None,
+            last_counted_round: Micros::default(),
             waiter: Some(waiter),
             denied: None,
             repairs: Repairs::default(),
@@ -109,6 +112,12 @@ impl LeaseState {
             waiter.redirection = Some(shard);
         }
         can_follow
+    }
+
+    /// Whether the lease may store its key again at a server that has lost it. While its slot moves, the key may only
+    /// be at the other shard.
+    pub(crate) fn may_restore(&self) -> bool {
+        self.config.settings().repair && self.placement.owner_elsewhere().is_none()
     }
 
     /// Takes the request from an undecided attempt that has no ticket. The caller must stop the lease.
@@ -208,7 +217,9 @@ impl LeaseState {
             self.placement.connection_failed();
         }
         self.repairs.correct(&mut input);
-        let LeaseState { id, managed, config, repairs, key, needs, defect, .. } = self;
+        let LeaseState {
+            id, managed, config, repairs, key, needs, defect, last_counted_round, ..
+        } = self;
         // The only call of the state machine, so that recordings are complete.
         let call = |lease: &mut Lease<Micros, Token>, input| {
             let transfers = lease.phase() == Phase::Idle && lease.is_adopting()
@@ -216,6 +227,11 @@ impl LeaseState {
             let lacking = |needs| nodes_where(context.votes.nodes, |node| node.lacks(needs));
             let moment = needs.restrict(context.moment, config, lease, &input, lacking);
             let output = defect.handle(lease, config, moment, input);
+            if let Some(Event::Acquired { began, .. } | Event::Extended { began, .. }) =
+                output.event
+            {
+                *last_counted_round = began;
+            }
             reporter.recorder.step(*id, moment, (input, transfers), &output, lease);
             if matches!(key, Key::Several(_)) {
                 repairs.sent(output.commands, lease.phase());

@@ -9,7 +9,9 @@ use crate::defect::Defect;
 use crate::error::Loss;
 use crate::key::Key;
 use crate::protocol::placement::{Placement, Route};
-use crate::protocol::{Commands, Count, Fencing, Input, Micros, Moment, NodeSet, Span, validity};
+use crate::protocol::{
+    Commands, Config, Count, Fencing, Input, Micros, Moment, NodeSet, Span, validity,
+};
 use crate::report::Reporter;
 use crate::task::lease_state::LeaseState;
 use crate::task::wait_queue::{RequestId, Waiter};
@@ -240,6 +242,18 @@ impl LeaseTable {
     /// See [`LeaseState::redirect`].
     pub(crate) fn redirect(&mut self, id: LeaseId, shard: usize) -> bool {
         self.leases.get_mut(&id).is_some_and(|lease| lease.redirect(shard))
+    }
+
+    pub(crate) fn config(&self, id: LeaseId) -> Option<&Config> {
+        self.leases.get(&id).map(|lease| &*lease.config)
+    }
+
+    /// The lease, if its present round waits for an answer of `node`.
+    pub(crate) fn awaiting(&self, id: LeaseId, node: u8) -> Option<&LeaseState> {
+        self.leases
+            .get(&id)
+            .map(|lease| &**lease)
+            .filter(|it| it.managed.lease.round().awaits(node))
     }
 
     /// The token of a lease, and that of its ticket if it has one.

@@ -10,12 +10,14 @@ pub(crate) mod lease_table;
 mod node_events;
 pub(crate) mod publisher;
 pub(crate) mod startup;
+mod tenure;
 pub(crate) mod wait_queue;
 mod waiters;
 
 use std::future::Future;
 use std::ops::ControlFlow;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use tokio::sync::{mpsc, oneshot};
@@ -30,6 +32,7 @@ use crate::net::connection::ConnectionEvent;
 use crate::net::listener::Listener;
 use crate::net::node::{Node, Request};
 use crate::net::resp;
+use crate::net::standing::Standing;
 use crate::prefix::Prefix;
 use crate::protocol::{Command, Input, Instant, Micros, Moment, NodeSet, Span, validity};
 use crate::report::Reporter;
@@ -81,6 +84,8 @@ pub(crate) struct Task {
     pub(crate) queues: WaitQueues,
     /// Receives release notifications, if they are enabled.
     pub(crate) listener: Option<Listener>,
+    /// The key in which clients share their wait for a server.
+    pub(crate) marker_key: Arc<str>,
     /// How long a shutdown waits for releases.
     release_within: Span,
     startup: Option<Startup>,
@@ -120,6 +125,7 @@ impl Task {
             reporter,
             queues: WaitQueues::default(),
             listener: None,
+            marker_key: Arc::default(),
             release_within,
             startup: Some(startup),
             messages: Some(messages),
@@ -249,17 +255,21 @@ impl Task {
     /// Comes before everything else, so that nothing more is sent to a primary that was replaced.
     fn poll_sentinels(&mut self, cx: &mut Context<'_>) {
         for at in 0..self.nodes.len() {
-            if self.nodes[at].connection.has_sentinels()
-                && let Some(error) = self.nodes[at].connection.poll_sentinels(cx, self.now)
-            {
-                self.now = self.clock.now();
-                self.node_down(at, error, true);
+            if !self.nodes[at].connection.poll_sentinels(cx) {
+                continue;
+            }
+            self.now = self.clock.now();
+            match self.nodes[at].connection.follow_sentinels(self.now) {
+                Some(error) => self.node_down(at, error, true),
+                None => self.nodes[at].confirm_by_sentinels(self.now),
             }
         }
     }
 
     fn poll_nodes(&mut self, cx: &mut Context<'_>) {
         for at in 0..self.nodes.len() {
+            // Their rounds may have timed out, or the Sentinels may have answered.
+            self.pass_held_answers(at);
             while let Poll::Ready(event) = self.nodes[at].poll(cx, self.now) {
                 self.now = self.clock.now();
                 match event {
@@ -343,6 +353,11 @@ impl Task {
     /// Like [`step`](Self::step), but leaves the commands to the caller.
     pub(crate) fn handle(&mut self, id: LeaseId, input: Input<Token>) -> Option<StepOutput> {
         let now = self.now;
+        if matches!(input, Input::Start(_) | Input::Renew) {
+            let first = self.leases.first_node(id)?;
+            let count = if self.cluster.is_some() { 1 } else { self.nodes.len() };
+            (first..first + count).for_each(|at| self.prepare_tenure(at));
+        }
         let nodes = match self.cluster {
             None => self.nodes.as_slice(),
             Some(_) => std::slice::from_ref(self.nodes.get(self.leases.first_node(id)?)?),
@@ -363,7 +378,9 @@ impl Task {
         if is_unchecked {
             reachable = NodeSet::EMPTY;
         }
-        let guarded = nodes_where(nodes, |node| node.process.counts_from() > now);
+        let config = self.leases.config(id)?;
+        let is_waited_for = |it: &Standing| it.counts_from(it.purpose(config, !starts)) > now;
+        let guarded = nodes_where(nodes, |node| node.standing.as_ref().is_some_and(is_waited_for));
         let context = StepContext {
             moment: Moment { now, reachable, guarded },
             unkillable: nodes_where(nodes, |node| node.process.is_unkillable()),

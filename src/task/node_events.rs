@@ -62,19 +62,28 @@ impl Task {
             let (command, answer) = (Command::Kill, Answer::NotSent);
             self.step_each(self.leases_at(at), Input::Answer { node, command, answer });
         }
+        self.begin_tenure(at);
         self.recheck_leases(at, change);
     }
 
     /// A new server may lack keys, or their last renewals. A renewal shows that at once.
     fn recheck_leases(&mut self, at: usize, change: Change) {
-        let node = &mut self.nodes[at];
-        let recheck = node.process.recheck(change, node.connection.has_sentinels(), self.now);
-        if recheck == Recheck::None {
-            return;
+        let node = &self.nodes[at];
+        let has_spare_nodes = self.cluster.is_none() && self.nodes.len() > 2;
+        let counts_renewals = !has_spare_nodes || node.grants_from() <= self.now;
+        let has_lost_keys = node.standing.as_ref().is_some_and(|it| it.loss_seen_at == self.now);
+        match node.process.recheck(change, node.connection.has_sentinels(), counts_renewals) {
+            Recheck::None if !has_lost_keys => {}
+            Recheck::Renewing => self.renew_leases(at, false),
+            Recheck::None | Recheck::All => self.renew_leases(at, true),
         }
-        node.doubts_writes = true;
+    }
+
+    /// With `all`, also those that are not renewed otherwise.
+    pub(super) fn renew_leases(&mut self, at: usize, all: bool) {
+        self.nodes[at].doubts_writes = true;
         for id in self.leases_at(at) {
-            if recheck == Recheck::All || self.leases.is_renewing(id) {
+            if all || self.leases.is_renewing(id) {
                 self.leases.extend(id, self.now, oneshot::channel().0);
             }
         }
@@ -90,7 +99,7 @@ impl Task {
 
     fn report_node_up(&self, at: usize, new_process: bool, now: Micros) {
         let node = &self.nodes[at];
-        let wait = u64::try_from(node.process.counts_from().since(now)).unwrap_or(0);
+        let wait = u64::try_from(node.grants_from().since(now)).unwrap_or(0);
         let wait = (wait > 0).then(|| Duration::from_micros(wait));
         self.reporter.node_up(&node.name, new_process, wait);
     }
@@ -190,6 +199,24 @@ impl Task {
                 answering.probe_answered(reply);
                 true
             }
+            Some(Request::Standing(reading)) => {
+                self.reading_reply(at, reading, reply);
+                true
+            }
+            Some(Request::View(asked_at)) => {
+                self.view_reply(at, asked_at, reply);
+                true
+            }
+            Some(Request::Slots) => {
+                self.cluster.iter().for_each(|cluster| cluster.slots_announced(at, reply));
+                true
+            }
+            Some(Request::ReadMarker) => {
+                self.marker_reply(at, reply);
+                true
+            }
+            // If it is refused, later clients only wait for longer.
+            Some(Request::WriteMarker) => true,
             Some(Request::Counter(id, command)) => self.counter_reply(at, id, command, reply),
             Some(request @ (Request::Lease(id, command) | Request::LeaseKey(id, command))) => {
                 self.lease_reply(at, request, id, command, reply)
@@ -242,7 +269,7 @@ impl Task {
             answering.connection.doubt_primary();
         }
         for (id, command, answer) in answering.replicas.answered(confirmed, now) {
-            self.lease_answered(at, id, command, answer);
+            self.judge_answer(at, id, command, answer);
         }
         true
     }
@@ -281,12 +308,20 @@ impl Task {
         {
             return self.send(output);
         }
-        if !self.nodes[at].replicas.confirmations.hold_back(id, command, answer) {
-            self.lease_answered(at, id, command, answer);
+        let node = &mut self.nodes[at];
+        node.standing.iter_mut().for_each(|standing| standing.answer_arrived(command, answer));
+        if !node.replicas.confirmations.hold_back(id, command, answer) {
+            self.judge_answer(at, id, command, answer);
         }
     }
 
-    fn lease_answered(&mut self, at: usize, id: LeaseId, command: Command, answer: Answer) {
+    pub(super) fn lease_answered(
+        &mut self,
+        at: usize,
+        id: LeaseId,
+        command: Command,
+        answer: Answer,
+    ) {
         let answer = match self.cluster {
             Some(_) => self.shard_answered(id, command, answer),
             None => Some(answer),

@@ -60,8 +60,10 @@ impl Startup {
         } else {
             (quorum(u8::try_from(nodes.len()).unwrap_or(u8::MAX)), GRACE)
         };
+        // Without the marker, a wait would be announced that another client has long since sat out.
         let decided = |node: &Node| {
-            node.connection.is_up() || node.error.is_some() || !node.connection.is_needed
+            let is_ready = node.connection.is_up() && !node.is_learning_tenure(now);
+            is_ready || node.error.is_some() || !node.connection.is_needed
         };
         if ready >= usize::from(needed) {
             let grace_end = *self.grace_end.get_or_insert(now.plus(span_of(grace)));
@@ -96,7 +98,7 @@ impl Startup {
 
 /// Tells people why the first lock will take so long, also those without a `tracing` subscriber.
 fn announce_wait(nodes: &[Node], needed: u8, now: Micros) {
-    let waits = nodes.iter().map(|node| node.process.counts_from().since(now).max(0));
+    let waits = nodes.iter().map(|node| node.grants_from().since(now).max(0));
     let wait = quorum_counts_in(&mut waits.collect::<Vec<_>>(), needed).map(duration_of);
     let is_long = |wait: &Duration| *wait >= Duration::from_secs(1);
     let Some(wait) = wait.filter(is_long) else { return };
@@ -104,8 +106,8 @@ fn announce_wait(nodes: &[Node], needed: u8, now: Micros) {
         return;
     }
     let reason = if nodes.iter().all(|node| node.process.reports_uptime()) {
-        "The Redis servers started so recently that they may have forgotten locks. If no locks were held \
-         on them yet, connect with Builder::fresh_servers(true)."
+        "The Redis servers have started, failed over or evicted keys so recently that they may have forgotten \
+         locks. If they are new and no locks were held on them yet, set LEASEHOLD_FRESH_SERVERS=1."
     } else {
         "The user may not run INFO, so the Redis servers may have restarted a moment ago and forgotten \
          locks. Permit it with `ACL SETUSER <user> +info`."

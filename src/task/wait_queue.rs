@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use crate::key::Key;
+use crate::protocol::tenure::wait::Wait;
 use crate::protocol::{Attempts, Config, Instant, Micros, Retry, Sharing, Span};
 use crate::task::lease_table::LeaseId;
 use crate::task::publisher::Publisher;
@@ -32,6 +33,7 @@ pub(crate) struct Waiter {
     /// How long the caller waits at most.
     pub(crate) time_limit: Option<Span>,
     pub(crate) attempts: Attempts<Micros>,
+    pub(crate) tenure_wait: Wait,
     /// As in `LeaseState`, when the last attempt started.
     pub(crate) first_node: usize,
     /// The shard to which `ASK` has sent the next attempt.

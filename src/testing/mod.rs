@@ -124,6 +124,8 @@ impl Nodes {
 
     fn with_servers(servers: Vec<Server>) -> Nodes {
         let count = servers.len();
+        let named = |(server, node): (Server, usize)| server.with_host(format!("node-{node}"));
+        let servers = servers.into_iter().zip(0..).map(named).collect();
         Nodes { network: Network::start(servers), count, next_seed: Arc::default() }
     }
 
@@ -266,7 +268,7 @@ impl Nodes {
     /// The old one becomes a replica and keeps its connections.
     pub fn fail_over(&self, node: usize, options: Options, keep_data: bool) {
         self.network.with(|state, now| {
-            let mut primary = Server::new(options);
+            let mut primary = Server::new(options).with_host(format!("node-{node}"));
             if keep_data {
                 primary.copy_keys(state.server(node), now, |_| true);
             }
@@ -459,12 +461,16 @@ pub struct Host {
 }
 
 impl Host {
-    /// Gives the state machine of the client a defect.
+    /// Gives the client a defect in its state machine, or in its rule of tenure.
     #[cfg(feature = "__mutants")]
     #[doc(hidden)]
     #[must_use]
-    pub fn with_mutant(self, mutant: Option<crate::protocol::Mutant>) -> Host {
-        Host { defect: Defect { mutant }, ..self }
+    pub fn with_mutants(
+        self,
+        mutant: Option<crate::protocol::Mutant>,
+        tenure_mutant: Option<crate::protocol::tenure::mutants::Mutant>,
+    ) -> Host {
+        Host { defect: Defect { mutant, tenure_mutant }, ..self }
     }
 
     /// Returns a node with this URL, for instance behind Sentinels. Its hosts, and those that the

@@ -26,8 +26,8 @@ mod tests;
 pub use leasehold_simulated_redis::LuaScripts;
 #[doc(hidden)]
 pub use leasehold_simulated_redis::{
-    Change, ExecutedCommand, OwnScripts, Refusal, Reply, Script, ScriptContext, ScriptEngine,
-    StoredValue, Text, parse_request,
+    Change, ExecutedCommand, Monitored, OwnScripts, Refusal, Reply, Script, ScriptContext,
+    ScriptEngine, StoredValue, Text, parse_request,
 };
 #[doc(inline)]
 pub use leasehold_simulated_redis::{

@@ -61,11 +61,11 @@ async fn compete(client: Client, key: String, holds: Holds, killed: Arc<Mutex<Op
 }
 
 /// Runs the load, and kills the primary with `kill`. Fails if a lock cannot be acquired afterwards, or
-/// if it has two holders that the failover does not explain.
+/// if it has two holders.
 async fn measure(deployment: &str, url: &str, kill: impl FnOnce()) {
     let mut clients = Vec::new();
     for _ in 0..CLIENTS {
-        clients.push(Client::connect([url]).await.unwrap());
+        clients.push(Client::builder().node(url).fresh_servers(true).connect().await.unwrap());
     }
     let mut held: Vec<Guard> = Vec::new();
     for number in 0..HELD {
@@ -92,16 +92,15 @@ async fn measure(deployment: &str, url: &str, kill: impl FnOnce()) {
     let holds = std::mem::take(&mut *holds.lock().unwrap());
     let again = holds.values().filter(|holds| holds.last().unwrap().asked > killed).count();
     assert!(finished.is_ok(), "{again} of {KEYS} locks were acquired within {LIMIT:?}");
-    let (mut count, mut lost, mut overlaps, mut longest_gap) = (0, 0, 0, Duration::ZERO);
+    let (mut count, mut lost, mut longest_gap) = (0, 0, Duration::ZERO);
     for (key, mut holds) in holds {
         holds.sort_by_key(|hold| hold.from);
         for pair in holds.windows(2) {
             longest_gap = longest_gap.max(pair[1].from.saturating_duration_since(pair[0].until));
-            if pair[1].from < pair[0].until {
-                overlaps += 1;
-                let is_explained = pair[0].asked < killed && pair[1].from > killed;
-                assert!(is_explained, "{key} had two holders: {pair:?}, killed at {killed:?}");
-            }
+            assert!(
+                pair[0].until <= pair[1].from,
+                "{key} had two holders: {pair:?}, killed at {killed:?}"
+            );
         }
         count += holds.len();
         lost += holds.iter().filter(|hold| hold.is_lost).count();
@@ -109,7 +108,7 @@ async fn measure(deployment: &str, url: &str, kill: impl FnOnce()) {
     let lost_held = held.iter().filter(|guard| !guard.is_held()).count();
     report(&format!(
         "{deployment}: no lock for {} ms; lost {lost_held} of {HELD} long and {lost} of {count} \
-         short leases; {overlaps} overlaps",
+         short leases",
         longest_gap.as_millis(),
     ));
 }
@@ -137,7 +136,7 @@ fn wait_for(server: &Server, command: &[&str], text: &str) {
 
 /// A primary with one replica and three Sentinels.
 pub(crate) struct WithSentinels {
-    primary: Server,
+    pub(crate) primary: Server,
     pub(crate) replica: Server,
     pub(crate) sentinels: [Server; 3],
     pub(crate) url: String,
@@ -264,7 +263,7 @@ async fn locks_are_held_while_their_slots_move_to_other_shards() {
     let ttl = ms(2_000);
     let servers = start_cluster(3);
     let url = url_of_cluster(&servers);
-    let connect = || Client::builder().node(url.as_str()).ttl(ttl).connect();
+    let connect = || Client::builder().node(url.as_str()).fresh_servers(true).ttl(ttl).connect();
     let (client, other) = (connect().await.unwrap(), connect().await.unwrap());
     let keys: Vec<String> = (0..HELD).map(|number| format!("held:{number}")).collect();
     let mut guards = Vec::new();

@@ -5,7 +5,10 @@ use leasehold::{AcquireError, Builder};
 use leasehold_tests::{LONG_TTL, Program, Server, TIMEOUT, programs};
 
 fn connect(server: &Server, label: Option<&str>) -> Client {
-    let builder = leasehold::Client::builder().node(server.url()).connect_timeout(TIMEOUT);
+    let builder = leasehold::Client::builder()
+        .node(server.url())
+        .fresh_servers(true)
+        .connect_timeout(TIMEOUT);
     let builder = label.into_iter().fold(builder, Builder::label);
     Client::connect_with(builder.ttl(LONG_TTL)).unwrap()
 }

@@ -20,5 +20,6 @@ mod rolling_upgrade;
 mod seeded_runs;
 mod server_states;
 mod sources;
+mod tenure;
 mod tls;
 mod topologies;

@@ -38,7 +38,13 @@ fn failovers_on_valkey_9_1() {
 
 /// Renews locks while the server's table of keys shrinks. Returns the first round in which a lock does not work.
 async fn first_failed_round(server: &Server, rounds: usize) -> Option<usize> {
-    let client = Client::builder().node(server.url()).ttl(LONG_TTL).connect().await.unwrap();
+    let client = Client::builder()
+        .node(server.url())
+        .fresh_servers(true)
+        .ttl(LONG_TTL)
+        .connect()
+        .await
+        .unwrap();
     let play = async |round| {
         let mut guards = Vec::new();
         for number in 0..64 {

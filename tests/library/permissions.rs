@@ -7,7 +7,7 @@ use leasehold_tests::permissions::{KEYS, Monitor, advised_rules, create_user, pe
 use leasehold_tests::{LONG_TTL, Program, Server, TIMEOUT, eventually, is_installed, programs};
 
 fn builder(url: &str) -> leasehold::Builder {
-    Client::builder().node(url).ttl(LONG_TTL).connect_timeout(TIMEOUT)
+    Client::builder().node(url).fresh_servers(true).ttl(LONG_TTL).connect_timeout(TIMEOUT)
 }
 
 #[tokio::test]
@@ -97,6 +97,11 @@ async fn a_cluster_needs_the_rules_that_its_error_names() {
     let error = builder(&url).connect().await.unwrap_err().to_string();
     assert!(error.contains("'cluster|slots'"), "{error}");
     permit(&server, "+cluster|slots");
+    let client = builder(&url).connect().await.unwrap();
+    let error = client.acquire_within("lock:k", TIMEOUT).await.unwrap_err();
+    assert!(matches!(error, leasehold::AcquireError::Unavailable { .. }), "{error:?}");
+    assert!(error.to_string().contains("+cluster|nodes"), "{error}");
+    permit(&server, "+cluster|nodes");
     let client = builder(&url).connect().await.unwrap();
     let guard = client.acquire("lock:k").await.unwrap();
     guard.extend().await.unwrap();

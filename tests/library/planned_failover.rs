@@ -1,7 +1,7 @@
 //! `SENTINEL FAILOVER` on real Sentinels, while clients compete for locks. The old primary accepts writes
 //! for about ten more seconds.
 //!
-//! `FAILOVERS=20 ./test.sh planned_failover --nocapture` prints the results in `docs/internals/client.md`.
+//! `./test.sh planned_failover --nocapture` prints the results in `docs/internals/client.md`.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -60,6 +60,8 @@ async fn compete(client: Client, key: u32, end: Instant) -> Vec<Hold> {
 async fn fail_over(replicas: u8, results: &mut Results) {
     let servers = WithSentinels::start("30000");
     let builder = || Client::builder().node(servers.url.as_str()).ttl(TTL).replicas(replicas);
+    // Waiting for all replicas must be safe by itself.
+    let builder = || if replicas > 0 { builder().restart_guard(false) } else { builder() };
     let holder = builder().connect().await.unwrap();
     let mut held = Vec::new();
     for number in 0..REPLICATED {
@@ -126,8 +128,9 @@ async fn measure(replicas: u8) -> Results {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn replicated_leases_survive() {
-    assert_eq!(measure(0).await.replicated_lost, 0);
+async fn by_default_held_locks_survive_and_none_has_two_holders() {
+    let results = measure(0).await;
+    assert_eq!((results.replicated_lost, results.overlaps, results.repeated_tokens), (0, 0, 0));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

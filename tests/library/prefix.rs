@@ -10,7 +10,7 @@ fn only_a_release_that_frees_the_key_is_published_under_the_prefix() {
     let mut subscriber = connection.as_pubsub();
     subscriber.set_read_timeout(Some(ms(60_000))).unwrap();
     subscriber.psubscribe("*").unwrap();
-    let builder = leasehold::Client::builder().node(server.url()).wake_up(true);
+    let builder = leasehold::Client::builder().node(server.url()).fresh_servers(true).wake_up(true);
     let client = Client::connect_with(builder.internal_prefix("it's:")).unwrap();
     let acquire = |key| client.lock(key).with(|lock| lock.min_hold(ms(3_600_000))).acquire();
     acquire("kept").unwrap().release().unwrap();

@@ -284,13 +284,13 @@ async fn a_lease_is_lost_when_its_only_node_restarts() {
 async fn with_newly_started_servers_the_error_says_when_leases_can_start() {
     // With frozen clocks, the servers report no uptime however late the client connects.
     let servers = [(); 3].map(|()| Server::start_with_clock(Program::Redis, &[]));
-    let client = builder(&servers).restart_guard(true).connect().await.unwrap();
+    let client = builder(&servers).restart_guard(true).max_ttl(ms(90_000)).connect().await.unwrap();
     let error = client.try_acquire("k").await.unwrap_err();
     let AcquireError::Unavailable { attempts: 1, last, .. } = &error else { panic!("{error:?}") };
     let all = last.iter().all(|(_, vote)| matches!(vote, Vote::Guarded { .. }));
     assert!(all, "{error}");
     let wait = last.guarded_for().unwrap();
-    assert!(wait > Duration::from_secs(20) && wait <= Duration::from_secs(31), "{wait:?}");
+    assert!(wait > Duration::from_secs(60) && wait <= Duration::from_secs(91), "{wait:?}");
     let text = error.to_string();
     assert!(text.starts_with("\"k\" was not acquired: 3 of 3 nodes may have restarted "), "{text}");
     assert!(text.contains("; no lock can be acquired for "), "{text}");
@@ -325,7 +325,11 @@ async fn connections_survive_code_that_blocks_the_runtime() {
 async fn a_failed_connection_is_killed_before_the_release() {
     let server = Server::start();
     let proxy = Proxy::start(&server);
-    let node = Client::builder().node(proxy.url()).ttl(LONG_TTL).node_timeout(ms(14_000));
+    let node = Client::builder()
+        .node(proxy.url())
+        .fresh_servers(true)
+        .ttl(LONG_TTL)
+        .node_timeout(ms(14_000));
     let client = node.connect().await.unwrap();
     for _ in 0..5 {
         proxy.hold();
@@ -350,7 +354,13 @@ async fn without_permission_for_client_kill_leases_are_still_released() {
     let server = Server::start();
     server.query::<()>(&["ACL", "SETUSER", "default", "-client|kill"]);
     let proxy = Proxy::start(&server);
-    let client = Client::builder().node(proxy.url()).ttl(LONG_TTL).connect().await.unwrap();
+    let client = Client::builder()
+        .node(proxy.url())
+        .fresh_servers(true)
+        .ttl(LONG_TTL)
+        .connect()
+        .await
+        .unwrap();
     server.pause();
     assert!(timeout(ms(10), client.acquire("k")).await.is_err());
     let before = proxy.connections();

@@ -7,7 +7,8 @@ use tokio::time::{sleep, timeout};
 
 /// Returns a client that waits for one replica.
 async fn client(server: &RigServer) -> Client {
-    let builder = Client::builder().node(server.url()).connect_timeout(TIMEOUT);
+    let builder =
+        Client::builder().node(server.url()).restart_guard(false).connect_timeout(TIMEOUT);
     builder.ttl(LONG_TTL).node_timeout(ms(1_000)).replicas(1).connect().await.unwrap()
 }
 

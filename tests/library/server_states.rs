@@ -105,7 +105,11 @@ fn patience(works: bool) -> Duration {
 }
 
 fn builder(server: &Server) -> Builder {
-    let builder = Client::builder().node(server.url()).ttl(LONG_TTL).node_timeout(LONG_TTL / 4);
+    let builder = Client::builder()
+        .node(server.url())
+        .fresh_servers(true)
+        .ttl(LONG_TTL)
+        .node_timeout(LONG_TTL / 4);
     builder.connect_timeout(TIMEOUT)
 }
 

@@ -9,7 +9,13 @@ use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
 async fn acquire_and_release(tls_server: &TlsServer, config: ClientConfig) {
-    let client = Client::builder().node(tls_server.url()).tls(config).connect().await.unwrap();
+    let client = Client::builder()
+        .node(tls_server.url())
+        .fresh_servers(true)
+        .tls(config)
+        .connect()
+        .await
+        .unwrap();
     assert_eq!(client.nodes(), [tls_server.url()]);
     let guard = client.acquire("k").await.unwrap();
     assert!(tls_server.server.get("k").is_some());
@@ -37,7 +43,8 @@ async fn a_lock_works_with_a_client_certificate_if_the_server_requires_one() {
     acquire_and_release(&tls_server, config).await;
 
     let without_certificate = tls_server.client_config().with_no_client_auth();
-    let client = Client::builder().node(tls_server.url()).tls(without_certificate);
+    let client =
+        Client::builder().node(tls_server.url()).fresh_servers(true).tls(without_certificate);
     let error = client.connect().await.unwrap_err();
     assert!(matches!(error, ConnectError::Unreachable { .. }), "{error:?}");
 }
@@ -47,7 +54,13 @@ async fn a_lock_works_with_a_client_certificate_if_the_server_requires_one() {
 async fn a_server_certificate_of_an_unknown_authority_is_rejected() {
     let (tls_server, other) = (TlsServer::start(false), TlsServer::start(false));
     let config = other.client_config().with_no_client_auth();
-    let error = Client::builder().node(tls_server.url()).tls(config).connect().await.unwrap_err();
+    let error = Client::builder()
+        .node(tls_server.url())
+        .fresh_servers(true)
+        .tls(config)
+        .connect()
+        .await
+        .unwrap_err();
     assert!(error.to_string().contains("certificate"), "{error}");
     assert!(error.to_string().contains("authority with Builder::tls"), "{error}");
 }
@@ -63,7 +76,16 @@ fn the_program_trusts_the_authorities_that_the_system_trusts() {
         let text = [output.stdout, output.stderr].concat();
         (output.status.code(), String::from_utf8(text).unwrap())
     };
-    let (code, text) = leasehold(&["run", "--node", &tls_server.url(), "--key", "k", "--", "true"]);
+    let (code, text) = leasehold(&[
+        "run",
+        "--fresh-servers",
+        "--node",
+        &tls_server.url(),
+        "--key",
+        "k",
+        "--",
+        "true",
+    ]);
     assert_eq!(code, Some(0), "{text}");
     let doctor = ["doctor", "--node", &tls_server.url(), "--for", "50ms", "--restart-guard"];
     let (code, text) = leasehold(&doctor);

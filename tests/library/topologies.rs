@@ -3,7 +3,7 @@
 //!
 //! Power losses and MemoryDB are only computed. For the model, a power loss that loses a lock is the
 //! same as a crash that loses it. Planned failovers and replicas whose clocks are ahead are confirmed
-//! by replaying their counterexamples.
+//! by replaying their counterexamples, and evictions in `tenure.rs`.
 
 use std::os::unix::fs::symlink;
 use std::time::Duration;
@@ -114,6 +114,7 @@ async fn is_exclusive(topology: &Topology, fault: Fault, guard: bool, ttl: Durat
             done(clock(&servers[0]).step(by.as_micros().try_into().unwrap()));
         }
         Fault::PowerLoss(_)
+        | Fault::Eviction
         | Fault::PlannedFailover(_)
         | Fault::ReplicaAhead(_)
         | Fault::ReplicaFarAhead(_) => panic!("not produced here"),

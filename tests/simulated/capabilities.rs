@@ -213,7 +213,7 @@ async fn without_a_run_id_a_new_connection_is_no_restart() {
         report(process_id, uptime_s);
         nodes.reset_connections(0);
         sleep(ms(100)).await;
-        assert_eq!(client.try_acquire("k").await.is_ok(), counts);
+        assert_eq!(client.acquire_within("k", ms(100)).await.is_ok(), counts);
     }
 }
 

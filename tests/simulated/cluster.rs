@@ -132,7 +132,7 @@ async fn the_other_shards_go_on_while_one_is_down() {
 #[tokio::test(start_paused = true)]
 async fn a_cluster_without_a_majority_is_asked_again() {
     let nodes = cluster();
-    let client = builder(&nodes).connect().await.unwrap();
+    let client = builder(&nodes).restart_guard(false).connect().await.unwrap();
     refuse(&nodes, 2, "foo", "CLUSTERDOWN The cluster is down");
     assert!(client.try_acquire("foo").await.is_err());
     announce(&nodes, &[(0, 4_999, 0), (5_000, 9_999, 1), (10_000, 16_383, 3)]);
@@ -617,7 +617,7 @@ async fn each_attempt_to_connect_asks_another_server_first() {
     let nodes = cluster();
     announce_at(&nodes, 0, "node-", &[(0, 16_383, 3)]);
     nodes.stop(3);
-    let client = builder(&nodes).connect().await.unwrap();
+    let client = builder(&nodes).restart_guard(false).connect().await.unwrap();
     assert!(client.acquire_within("foo", ms(3_000)).await.unwrap().is_held());
 }
 
@@ -637,7 +637,7 @@ async fn clients_of_one_builder_do_not_share_what_they_know_of_the_cluster() {
 #[tokio::test(start_paused = true)]
 async fn servers_may_announce_other_names_while_slots_move() {
     let nodes = cluster();
-    let client = builder(&nodes).connect().await.unwrap();
+    let client = builder(&nodes).restart_guard(false).connect().await.unwrap();
     let shards = [(0, 99, 1), (100, 4_999, 0), (5_000, 9_999, 1), (10_000, 16_383, 2)];
     // The simulated network ignores the additional zero.
     (0..4).for_each(|node| announce_at(&nodes, node, "node-0", &shards));

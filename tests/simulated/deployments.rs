@@ -41,9 +41,9 @@ async fn connect_error(nodes: &Nodes, url: &str) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lock_survives_a_failover_by_sentinels() {
+async fn without_the_restart_guard_one_sentinel_leads_a_lock_to_the_new_primary() {
     let nodes = sentinels();
-    let client = builder(&nodes, URL).connect().await.unwrap();
+    let client = builder(&nodes, URL).restart_guard(false).connect().await.unwrap();
     assert_eq!(client.nodes(), ["redis+sentinel://node-0:26379,node-1:26379/mymaster"]);
     let guard = client.acquire("k").await.unwrap();
     let token = get(&nodes, 2, "k").unwrap();
@@ -59,7 +59,7 @@ async fn a_lock_survives_a_failover_by_sentinels() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_sentinel_is_enough() {
+async fn one_sentinel_is_enough_to_connect() {
     let nodes = sentinels();
     nodes.stop(0);
     let before = Instant::now();
@@ -184,6 +184,7 @@ async fn silent_seeds_do_not_keep_the_client_from_asking_the_others() {
     nodes.move_slot("k", 4);
     (0..4).for_each(|node| nodes.isolate(node));
     let url = "redis+cluster://node-0,node-1,node-2,node-3,node-4";
-    let client = builder(&nodes, url).connect().await.unwrap();
+    // With the restart guard, one primary of five could grant no lock.
+    let client = builder(&nodes, url).restart_guard(false).connect().await.unwrap();
     assert!(client.try_acquire("k").await.is_ok());
 }

@@ -10,8 +10,9 @@ use crate::{RECONNECT_TIME, get, ms};
 
 const CLUSTER: &str = "redis+cluster://node-0";
 
+/// The servers here only pretend enough for a client to find them, and are no witnesses.
 fn builder(nodes: &Nodes, url: &str) -> Builder {
-    Client::builder().node(nodes.host(7, 0).endpoint(url).unwrap())
+    Client::builder().node(nodes.host(7, 0).endpoint(url).unwrap()).restart_guard(false)
 }
 
 async fn assert_fails(builder: Builder, parts: &[&str]) {

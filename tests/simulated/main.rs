@@ -34,6 +34,7 @@ mod several_keys;
 mod simulated_nodes;
 mod split_votes;
 mod status;
+mod tenure;
 mod unfenced;
 mod urls;
 mod waiters;

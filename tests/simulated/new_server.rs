@@ -7,15 +7,18 @@ use tokio::time::sleep;
 use crate::{ms, settle, ttl};
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_whose_key_is_gone_is_lost_at_once() {
-    for is_renewed in [true, false] {
+async fn a_lease_whose_key_is_gone_is_restored_or_lost_at_once() {
+    for (is_renewed, is_guarded) in [(true, true), (true, false), (false, true), (false, false)] {
         let nodes = Nodes::start(1);
-        let client = Client::connect(&nodes).await.unwrap();
+        let client =
+            Client::builder().nodes(&nodes).restart_guard(is_guarded).connect().await.unwrap();
         let lock = if is_renewed { client.lock("k") } else { client.lock("k").no_renewal() };
         let guard = lock.acquire().await.unwrap();
         nodes.restart(0, false);
         sleep(ms(100)).await;
-        assert_eq!(guard.ensure_held(), Err(Loss::Gone), "renewed: {is_renewed}");
+        let expected = if is_guarded { Ok(()) } else { Err(Loss::Gone) };
+        assert_eq!(guard.ensure_held(), expected, "renewed: {is_renewed}");
+        assert_eq!(nodes.holding("k"), usize::from(is_guarded), "renewed: {is_renewed}");
     }
 }
 

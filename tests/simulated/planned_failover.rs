@@ -1,4 +1,5 @@
-//! Sentinels promote a replica while the old primary still accepts writes.
+//! Sentinels promote a replica while the old primary still accepts writes. These clients have no restart guard, so they
+//! use a server as soon as one Sentinel announces it. `tenure.rs` has the default.
 
 use leasehold::testing::Nodes;
 use leasehold::testing::server::{Options, Version};
@@ -12,7 +13,7 @@ const OLD: usize = 2;
 const NEW: usize = 3;
 
 fn builder(nodes: &Nodes) -> Builder {
-    Client::builder().node(nodes.host(7, 0).endpoint(URL).unwrap())
+    Client::builder().node(nodes.host(7, 0).endpoint(URL).unwrap()).restart_guard(false)
 }
 
 /// Only the second Sentinel knows.

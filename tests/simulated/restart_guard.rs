@@ -16,15 +16,17 @@ fn newly_started(count: u64) -> Nodes {
 }
 
 #[tokio::test(start_paused = true)]
-async fn by_default_a_single_node_is_not_guarded_and_the_guard_can_be_turned_off() {
+async fn by_default_a_single_node_is_guarded_and_the_guard_can_be_turned_off() {
     let one = newly_started(1);
     let client = Client::connect(&one).await.unwrap();
+    let began = Instant::now();
     assert!(client.try_acquire("k").await.unwrap().is_held());
+    assert!((ms(10_000)..ms(12_000)).contains(&began.elapsed()), "{:?}", began.elapsed());
     let three = newly_started(3);
     let client = Client::builder().nodes(&three).restart_guard(false).connect().await.unwrap();
-    assert!(client.try_acquire("k").await.unwrap().is_held());
+    assert!(at_once(client.try_acquire("k")).await.unwrap().is_held());
     let guarded = Client::builder().nodes(&one).restart_guard(true).connect().await.unwrap();
-    assert!(guarded.try_acquire("l").await.is_err());
+    assert!(guarded.acquire_within("l", ms(15_000)).await.is_err());
 }
 
 /// The failure that the guard prevents: A holds the lock at two of three nodes, one of them
@@ -197,7 +199,9 @@ async fn other_signs_of_lost_data_are_reported() {
     report(&nodes, 2, &["INFO", "replication"], OTHER_DATA);
     let other = next_risk(&nodes, 2, &mut events).await;
     assert_eq!(other, (Some(ms(30_000)), Risk::OtherData));
-    assert!(client.try_acquire("k").await.unwrap_err().to_string().contains("2 of 3 nodes"));
+    assert!(
+        client.acquire_within("k", ms(100)).await.unwrap_err().to_string().contains("2 of 3 nodes")
+    );
 
     report(&nodes, 1, &["INFO", "memory"], EVICTING);
     let (wait, risk) = next_risk(&nodes, 1, &mut events).await;
@@ -232,7 +236,8 @@ async fn a_server_that_has_lost_the_key_of_a_lease_is_asked_why() {
 #[tokio::test(start_paused = true)]
 async fn a_server_is_asked_at_most_once_a_minute_why_it_has_lost_keys() {
     let nodes = Nodes::start(3);
-    let client = Client::connect(&nodes).await.unwrap();
+    // The restart guard has its own questions.
+    let client = Client::builder().nodes(&nodes).restart_guard(false).connect().await.unwrap();
     let count = || nodes.server(0, |server, _| server.calls("info"));
     let at_connect = count();
     // The first node never had the key of this lease, so it has not lost it.
@@ -347,7 +352,7 @@ async fn without_info_a_restarted_server_is_guarded_in_every_version() {
             nodes.reset_connections(0)
         }
         sleep(RECONNECT_TIME).await;
-        let acquired = client.try_acquire("k").await;
+        let acquired = client.acquire_within("k", ms(100)).await;
         assert_eq!(acquired.is_ok(), counts, "{version}, restarts: {restarts}");
     }
 }

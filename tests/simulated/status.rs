@@ -91,6 +91,9 @@ async fn is_locked(client: &Client) -> bool {
 async fn the_primary_of_sentinels_is_asked() {
     let nodes = sentinels();
     let client = Client::connect([nodes.host(1, 0).endpoint(URL).unwrap()]).await.unwrap();
+    // These Sentinels do not tell since when they have named it.
+    assert_eq!(client.status("k").await.state, KeyState::Unknown);
+    sleep(ms(12_100)).await;
     assert!(!is_locked(&client).await);
     let _guard = client.acquire("k").await.unwrap();
     assert!(is_locked(&client).await);

@@ -29,7 +29,12 @@ pub fn measure(server: &Server, rules: &str) -> ServerCost {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime").block_on(async {
         let node = format!("{}?user=bench&pass=any", server.url());
-        let client = Client::builder().node(node).connect().await.expect("a server that runs");
+        let client = Client::builder()
+            .node(node)
+            .fresh_servers(true)
+            .connect()
+            .await
+            .expect("a server that runs");
         let run = async |cycles| {
             for _ in 0..cycles {
                 let guard = client.acquire("bench:server-cost").await.expect("a lock");

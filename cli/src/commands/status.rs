@@ -28,12 +28,12 @@ pub(crate) struct StatusArgs {
     /// Print JSON instead of text
     #[arg(long)]
     json: bool,
-    /// The longest TTL that any client uses. With three or more servers, the restart guard assumes
-    /// that one that has been up for less may have forgotten the key
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = positive_duration)]
+    /// The longest TTL that any client uses. For this time after a restart, a failover or an eviction, a server may
+    /// have forgotten the key [default: 30s with three or more servers, else 10s]
+    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     #[arg(help_heading = "Servers that restart")]
-    max_ttl: Duration,
-    /// Use the restart guard with one or two servers, too
+    max_ttl: Option<Duration>,
+    /// With one or two servers, too, let --max-ttl default to 30s
     #[arg(long, help_heading = "Servers that restart")]
     restart_guard: bool,
     /// The servers are new and have not restarted, so they cannot have forgotten the key
@@ -65,9 +65,13 @@ fn ask(args: &StatusArgs) -> Result<(KeyState, Answers), Failure> {
     let nodes = endpoints(&args.nodes)
         .map_err(|error| Failure::Argument(format!("--node {}", with_shell_remedy(&error))))?;
     let builder = args.connection.builder(&nodes).map_err(Failure::Argument)?;
-    let builder = builder.ttl(TTL.min(args.max_ttl)).max_ttl(args.max_ttl);
+    let builder = match args.max_ttl {
+        Some(max_ttl) => builder.ttl(TTL.min(max_ttl)).max_ttl(max_ttl),
+        None => builder,
+    };
     let builder = if args.restart_guard { builder.restart_guard(true) } else { builder };
-    match Client::connect_with(builder.fresh_servers(args.fresh_servers)) {
+    let builder = if args.fresh_servers { builder.fresh_servers(true) } else { builder };
+    match Client::connect_with(builder) {
         Ok(client) => {
             let status = client.status(&args.key);
             Ok((status.state, status.nodes))

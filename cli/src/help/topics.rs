@@ -37,6 +37,10 @@ pub(super) const ENVIRONMENT: &[(&str, &str)] = &[
         "the server programs that `test`, `validate` and `soak` start, instead of those in `PATH`",
     ),
     ("`LEASEHOLD_RECORD`", "the directory in which clients record themselves for `conform`"),
+    (
+        "`LEASEHOLD_FRESH_SERVERS`",
+        "1 stands for --fresh-servers, also in the library; `test` sets it for your command",
+    ),
     ("`REDIS_URLS`", "set for your command by `test` and `fake`: all servers, separated by commas"),
     ("`REDIS_URL`, `REDIS_HOST`, `REDIS_PORT`", "set by `test` and `fake`: the first server"),
     ("`LEASEHOLD_SEED`", "set by `fake`: the seed of this run"),
@@ -384,8 +388,8 @@ pub(super) const TOPICS: &[Topic] = &[
             INVALID,
             (
                 "5",
-                "not suitable: a server is unreachable, listed twice or a replica, evicts keys, has \
-                   a clock that is faster than the drift allowance covers, or loses locks in a crash \
+                "not suitable: a server is unreachable, listed twice or a replica, has \
+                   a clock that is faster than the drift allowance covers, or loses or evicts locks \
                    while the clients do not use the restart guard; or the client cannot acquire, renew \
                    and release a lock, as when its user may not access the keys of --prefix",
             ),

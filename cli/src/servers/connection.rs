@@ -74,6 +74,7 @@ pub(crate) fn with_option_names(text: &str) -> String {
     text.replace("Builder::tls", "--tls-ca")
         .replace("Builder::map_address", "--map-address")
         .replace("Builder::internal_prefix", "--internal-prefix")
+        .replace("allow_eviction", "--allow-eviction")
 }
 
 /// The library's message, with remedies for a shell instead of those for Rust code.

@@ -95,11 +95,11 @@ fn servers_without_persistence_need_the_restart_guard() {
     assert_eq!(code, 5, "{alone}");
     assert_eq!(findings(&alone, "error"), finding("persistence", &[1, 2, 3]));
     assert_eq!(alone["suitable"], false);
-    // With two servers the restart guard is off by default.
+    // With two servers, too, the restart guard is on by default.
     let two = &urls(&servers)[..2];
-    assert_eq!((diagnose(two, &[]).0, diagnose(two, &["--restart-guard"]).0), (5, 0));
+    assert_eq!((diagnose(two, &["--no-restart-guard"]).0, diagnose(two, &[]).0), (5, 0));
     // For a single server this is only a warning.
-    let (code, one) = diagnose(&two[..1], &[]);
+    let (code, one) = diagnose(&two[..1], &["--no-restart-guard"]);
     assert_eq!((code, findings(&one, "warning")), (0, finding("persistence", &[1])));
 }
 
@@ -122,20 +122,20 @@ fn servers_that_have_just_started_are_reported_with_the_wait() {
 }
 
 #[test]
-fn servers_that_evict_locks_are_not_suitable() {
+fn servers_that_evict_locks_need_the_restart_guard() {
     let servers = servers(3);
     for (server, policy) in servers.iter().zip(["allkeys-lru", "volatile-ttl", "allkeys-random"]) {
         set(server, "maxmemory", "100mb");
         set(server, "maxmemory-policy", policy);
     }
     set(&servers[2], "maxmemory", "0");
-    let (code, text, _) = doctor(&urls(&servers), &[]);
+    let (code, text, _) = doctor(&urls(&servers), &["--no-restart-guard"]);
     assert_eq!(code, 5);
     assert!(text.contains("CONFIG SET maxmemory-policy noeviction"), "{text}");
     assert!(text.contains("NOT suitable for locks."), "{text}");
     let (_, report) = diagnose(&urls(&servers), &[]);
-    let errors = [finding("eviction", &[1]), finding("eviction", &[2])].concat();
-    assert_eq!(findings(&report, "error"), errors);
+    let warnings = [finding("eviction", &[1]), finding("eviction", &[2])].concat();
+    assert_eq!(findings(&report, "warning"), warnings);
     // Without maxmemory nothing is evicted, so the policy is only a note.
     assert!(findings(&report, "note").contains(&finding("eviction", &[3])[0]));
 }
@@ -179,21 +179,21 @@ fn a_replica_is_not_suitable_and_its_primary_is_named() {
 
 #[test]
 #[ignore = "slow"]
-fn clients_should_wait_for_the_replicas_of_a_primary() {
+fn unguarded_clients_should_wait_for_the_replicas_of_a_primary() {
     let primary = Server::start();
     let _replica = Replica::start(&primary).unwrap();
     let is_connected = || primary.query::<String>(&["INFO", "replication"]).contains("slaves:1");
     assert!(eventually(is_connected));
-    let (code, report) = diagnose(&[primary.url()], &[]);
+    let (code, report) = diagnose(&[primary.url()], &["--no-restart-guard"]);
     assert_eq!(code, 0, "{report}");
     let deployment = &report["deployment"];
-    assert_eq!(deployment["topology"], "primary with replicas");
+    assert_eq!(deployment["topology"], "one address with replicas behind it");
     assert_eq!(
         deployment["unsafe_after"],
         json!(["failover", "crash", "power loss", "clock step"])
     );
     assert!(deployment["improvement"].as_str().unwrap().contains("`Builder::replicas(1)`"));
-    let (_, followed) = diagnose(&[primary.url()], &["--replicas", "1"]);
+    let (_, followed) = diagnose(&[primary.url()], &["--no-restart-guard", "--replicas", "1"]);
     assert_eq!(findings(&followed, "warning"), finding("persistence", &[1]));
     let deployment = &followed["deployment"];
     assert_eq!(deployment["topology"], "primary, clients wait for all replicas");
@@ -213,8 +213,10 @@ fn a_failover_of_one_node_among_three_is_not_safe() {
     let servers = servers(3);
     let _replica = Replica::start(&servers[1]).unwrap();
     let (_, report) = diagnose(&urls(&servers), &[]);
-    assert_eq!(report["deployment"]["unsafe_after"], json!(["failover", "clock step"]));
-    assert!(report["deployment"]["improvement"].as_str().unwrap().contains("disable failover"));
+    assert_eq!(report["deployment"]["unsafe_after"], json!(["planned failover", "clock step"]));
+    let (_, text, _) = doctor(&urls(&servers), &[]);
+    assert!(text.trim_end().ends_with("Locks work, but can have TWO HOLDERS."), "{text}");
+    assert!(report["deployment"]["improvement"].as_str().unwrap().contains("Sentinel or Cluster"));
 }
 
 fn clock_offsets(report: &Value) -> Vec<&str> {
@@ -259,7 +261,9 @@ fn a_replica_whose_clock_is_ahead_is_named() {
         replica.clock().step(step_s * 1_000_000).unwrap();
         let report = check();
         assert!(matches!(clock_offsets(&report)[..], [it] if it.starts_with(&ahead)), "{report}");
-        assert_eq!(report["deployment"]["unsafe_after"], json!(["failover", "clock step"]));
+        assert_eq!(report["deployment"]["unsafe_after"], json!(["clock step"]));
+        let options = ["--ttl", "10m", "--replicas", "1", "--no-restart-guard"];
+        assert_eq!(diagnose(&url, &options).1["deployment"]["unsafe_after"][0], "failover");
     }
 }
 

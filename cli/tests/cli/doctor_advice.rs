@@ -10,13 +10,19 @@ use serde_json::Value;
 
 const DOCUMENTATION: &str = include_str!("../../../docs/internals/doctor.md");
 
-/// Runs `doctor` for one server, and returns its exit code and findings.
+/// Runs `doctor` for one server, and returns its exit code and findings. Options may follow its URL.
 fn doctor(url: &str, password: &str) -> (i32, Vec<Value>) {
     let mut doctor = Command::new(binary());
-    doctor.args(["doctor", "--json", "--for", "50ms", "--timeout", "5s", "--node", url]);
+    doctor
+        .args(["doctor", "--json", "--for", "50ms", "--timeout", "5s", "--node"])
+        .args(url.split(' '));
     let output = doctor.env("REDISCLI_AUTH", password).output().unwrap();
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     (output.status.code().unwrap(), report["findings"].as_array().unwrap().clone())
+}
+
+fn unguarded(server: &Server) -> String {
+    format!("{} --no-restart-guard", server.url())
 }
 
 fn find<'a>(findings: &'a [Value], problem: &str) -> Option<&'a Value> {
@@ -190,7 +196,7 @@ fn eviction_can_be_turned_off() {
     let evicting = ["--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru"];
     let server = Server::start_with(&evicting);
     let noeviction = "`CONFIG SET maxmemory-policy noeviction`";
-    let advice = advice(&server.url(), "error", "evicts locks", noeviction);
+    let advice = advice(&server.url(), "warning", "evicts locks", noeviction);
     run_commands(&server, &advice, 1);
     helped(&server.url(), "", "evicts locks");
 }
@@ -199,9 +205,9 @@ fn eviction_can_be_turned_off() {
 fn one_development_server_is_suitable_and_can_persist_locks() {
     let server = Server::start();
     let commands = "`CONFIG SET appendonly yes` and `CONFIG SET appendfsync always`";
-    let advice = advice(&server.url(), "warning", "loses locks when it crashes", commands);
+    let advice = advice(&unguarded(&server), "warning", "loses locks when it crashes", commands);
     run_commands(&server, &advice, 2);
-    helped(&server.url(), "", "loses locks when it crashes");
+    helped(&unguarded(&server), "", "loses locks when it crashes");
 }
 
 #[test]
@@ -210,6 +216,6 @@ fn fsync_can_continue_while_a_server_saves() {
     server.query::<()>(&["CONFIG", "SET", "no-appendfsync-on-rewrite", "yes"]);
     let problem = "can lose locks in a power loss";
     let command = "`CONFIG SET no-appendfsync-on-rewrite no`";
-    run_commands(&server, &advice(&server.url(), "warning", problem, command), 1);
-    helped(&server.url(), "", problem);
+    run_commands(&server, &advice(&unguarded(&server), "warning", problem, command), 1);
+    helped(&unguarded(&server), "", problem);
 }

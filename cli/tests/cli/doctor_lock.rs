@@ -162,7 +162,7 @@ fn an_announced_address_is_named_and_can_be_mapped() {
     assert!(!doctor(&url, &mapping, 0, LOCKED).contains("could not be read"));
     assert!(expect(&format!("validate --node {url}"), 4, &announced).contains("--map-address"));
     expect(&format!("validate --node {url} {mapping}"), 0, "PASSED");
-    expect(&format!("run --node {url} {mapping} --key a --timeout 10s -- true"), 0, "");
+    expect(&format!("run --node {url} {mapping} --key a --timeout 30s -- true"), 0, "");
     assert_eq!(keys(first) + keys(second), 0);
 
     run(second, "CONFIG SET maxmemory 1");
@@ -214,20 +214,29 @@ fn every_shard_is_judged() {
     let url = format!("redis+cluster://127.0.0.1:{port}");
     for (shard, port) in [(&second, second_port), (&first, port)] {
         run(shard, "CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru");
-        let text = doctor(&url, "", 5, &format!("shard 127.0.0.1:{port}: evicts locks"));
+        let text =
+            doctor(&url, "--no-restart-guard", 5, &format!("shard 127.0.0.1:{port}: evicts locks"));
         assert!(text.contains(" s yes ") && text.contains("every shard: loses locks"), "{text}");
         run(shard, "CONFIG SET maxmemory-policy noeviction");
     }
     run(&first, "CONFIG SET appendonly yes appendfsync always");
-    assert!(doctor(&url, "", 0, "after: crash, power loss").contains("without AOF"));
+    assert!(
+        doctor(&url, "--no-restart-guard", 0, "after: crash, power loss").contains("without AOF")
+    );
     run(&first, "ACL SETUSER default -time");
     doctor(&url, "", 0, "after: slot move");
     run(&first, "ACL SETUSER default +time");
 
     run(&replica, &format!("CLUSTER REPLICATE {}", second.query::<String>(&["CLUSTER", "MYID"])));
     says(&second, &["INFO"], "state=online");
-    let text = doctor(&url, "", 0, &format!("shard 127.0.0.1:{second_port}: has replicas"));
+    let text = doctor(
+        &url,
+        "--no-restart-guard",
+        0,
+        &format!("shard 127.0.0.1:{second_port}: has replicas"),
+    );
     assert!(text.contains("after: failover"), "{text}");
+    assert!(!doctor(&url, "", 0, "with the restart guard").contains("after: failover"));
     assert_eq!(keys(&first) + keys(&second), 0);
 }
 
@@ -254,12 +263,25 @@ fn the_advice_for_a_user_with_one_key_works() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_wait_after_an_eviction_is_named_with_its_length() {
+    let server = Server::start_with(&["--maxmemory-policy", "allkeys-lru"]);
+    for command in ["SET cached 1", "CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0"] {
+        run(&server, command);
+    }
+    let uptime_s = || done(server.info("server")).get::<i64>("uptime_in_seconds");
+    assert!(eventually(|| uptime_s() > Some(11)));
+    let text = doctor(&server.url(), "", 0, "may have evicted keys");
+    assert!(text.contains("no lock can be acquired for"), "{text}");
+}
+
+#[test]
 fn without_time_a_failover_is_a_risk() {
     let primary = Server::start();
     run(&primary, "ACL SETUSER default -time");
     doctor(&primary.url(), "--restart-guard", 0, "after: clock step");
     let _replica = done(Replica::start(&primary));
-    doctor(&primary.url(), "--restart-guard --replicas 1", 0, "after: failover, clock step");
+    doctor(&primary.url(), "--no-restart-guard --replicas 1", 0, "after: failover, crash");
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn the_generated_page_of_permissions_is_up_to_date() {
     };
     let quote = |rule: &str| if rule.contains('|') { format!("'{rule}'") } else { rule.to_owned() };
     let advised: Vec<String> = advised_rules().split(' ').map(quote).collect();
-    fill("'~orders:*' \\\n  ", &advised.join(" "), "\n");
+    fill("'~leasehold:tenure*' \\\n  ", &advised.join(" "), "\n");
     fill("| any | `", &rules_for(Needs::ORDINARY.to_start()), "`");
     fill("| Valkey 9.0 and later | `", &Feature::Renew.ways()[0].needs.to_string(), "`");
     fill("only the hash of its script with `", &rules_for([Feature::CachedScript]), "`");
@@ -82,7 +82,8 @@ fn doctor_agrees_with_run_and_its_advice_suffices() {
         let server = Server::start_program(program);
         for rules in sets_of_rules(&server) {
             let url = create_user(&server, &format!("~* {}", rules.join(" ")));
-            let job = || run(&["run", "--node", &url, "--key", "job", "--", "true"]);
+            let job =
+                || run(&["run", "--node", &url, "--key", "job", "--fresh-servers", "--", "true"]);
             let ((code, advised), ended) = (doctor(&url), job());
             assert_eq!(
                 (code, ended.code),

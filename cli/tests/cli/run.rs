@@ -115,7 +115,11 @@ fn a_missing_permission_is_only_logged_for_the_first_connection() {
     let (code, stderr) = end(child);
     assert_eq!(code, 0, "{stderr}");
     assert!(stderr.contains("connection to node failed"), "{stderr}");
-    assert_eq!(stderr.matches("the user lacks +info: signs that").count(), 1, "{stderr}");
+    assert_eq!(
+        stderr.matches("the user lacks +info: the restart guard counts").count(),
+        1,
+        "{stderr}"
+    );
 }
 
 /// Other users can see the arguments of a process, but not its environment.

@@ -39,7 +39,8 @@ impl Shell {
         } else {
             command.args(["setsid", "bash", "main"]);
         }
-        command.env("RUN", format!("./leasehold run --key k --node {}", server.url()));
+        command
+            .env("RUN", format!("./leasehold run --fresh-servers --key k --node {}", server.url()));
         command.current_dir(&directory).stdin(Stdio::piped()).stdout(Stdio::null());
         Shell { server, process: command.spawn().unwrap(), directory }
     }

@@ -16,7 +16,7 @@ fn a_nested_run_is_refused_only_for_the_same_lock() {
     let nested = |locks: &[(usize, &str)]| {
         let mut outer = run(&servers[..1], &[], &[]);
         for (server, key) in locks {
-            outer.arg(&binary).args(["run", "--timeout", "10s", "--key", key]);
+            outer.arg(&binary).args(["run", "--fresh-servers", "--timeout", "10s", "--key", key]);
             outer.args(["--node", &servers[*server].url(), "--"]);
         }
         outer.arg("true");
@@ -142,7 +142,7 @@ fn servers_that_have_just_started_count_without_the_restart_guard() {
     let nodes = leasehold_tests::urls(&servers).join(" --node ");
     let line = format!("run --node {nodes} --key k --no-wait");
     let files = crate::files::Files::new();
-    assert_ne!(files.run(&format!("{line} -- true")).code, 0);
+    assert_ne!(files.run(&format!("{line} --max-ttl 2m -- true")).code, 0);
     let ended = files.run(&format!("{line} --no-restart-guard -- echo ran"));
     assert_eq!((ended.code, ended.stdout.as_str()), (0, "ran\n"), "{ended:?}");
 }

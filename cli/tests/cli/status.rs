@@ -40,7 +40,8 @@ fn a_pattern_is_not_called_free_without_a_note() {
     let servers = servers(1);
     servers[0].query::<()>(&["SET", "k:1", "token"]);
     let has_note = |key: &str| {
-        let arguments = ["status", "--node-timeout", "2s", "--key", key, "--node"];
+        let arguments =
+            ["status", "--fresh-servers", "--node-timeout", "2s", "--key", key, "--node"];
         let output = Command::new(binary()).args(arguments).args(urls(&servers)).output().unwrap();
         let text = String::from_utf8(output.stdout).unwrap();
         assert!(text.starts_with("free"), "{text}");
@@ -75,7 +76,8 @@ fn a_minimum_hold_outlasts_run_and_status_shows_it() {
 #[test]
 fn status_shows_the_label_of_the_holder() {
     let servers = servers(1);
-    let builder = leasehold::Client::builder().nodes(urls(&servers)).ttl(LONG_TTL);
+    let builder =
+        leasehold::Client::builder().nodes(urls(&servers)).fresh_servers(true).ttl(LONG_TTL);
     let client = Client::connect_with(builder.connect_timeout(TIMEOUT).label("web-3")).unwrap();
     let _guard = client.acquire("k").unwrap();
     let (_, text) = status(&urls(&servers), &[]);

@@ -120,7 +120,8 @@ fn piped_output_does_not_depend_on_the_variable_columns() {
 fn the_log_of_run_has_no_colours_in_a_pipe() {
     let files = Files::new();
     let node = format!("unix://{}/missing.sock", files.path().display());
-    let arguments = ["run", "--node", &node, "--key", "k", "--no-wait", "--", "true"];
+    let arguments =
+        ["run", "--fresh-servers", "--node", &node, "--key", "k", "--no-wait", "--", "true"];
     let mut program = command(files.path(), &arguments);
     program.env("RUST_LOG", "trace").env_remove("NO_COLOR").env_remove("CLICOLOR_FORCE");
     let log = Ended::from(program.output().unwrap()).stderr;

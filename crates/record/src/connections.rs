@@ -209,6 +209,12 @@ impl Connections {
         let connection = self.connection(node)?;
         let impossible = |why: &str| Ok(Some(why.to_string()));
         match (command, answer) {
+            // The first half of `tenure::FORGOTTEN`. The second one is the reply.
+            (Command::Extend, Answer::Unknown)
+                if connection.pending.contains(&(lease, command)) =>
+            {
+                Ok(None)
+            }
             (_, Answer::Unknown) => {
                 impossible("a missing reply must be recorded as a failed connection")
             }

@@ -54,6 +54,9 @@ impl Server {
             }
             return;
         }
+        if let Some(reply) = connection.user.and_then(|_| self.sentinel_reply(arguments)) {
+            return write(connection, &reply, Shape::Plain);
+        }
         let offset = self.offset();
         match self.admit(connection, arguments, is_asking) {
             Ok(command) if connection.transaction.is_some() && !command.is(flag::UNQUEUED) => {

@@ -11,7 +11,20 @@ use super::{Server, State, errors};
 impl Server {
     /// In bytes; 0 for no limit.
     fn maxmemory(&self) -> u64 {
-        if self.state == State::OutOfMemory { 1 << 20 } else { 0 }
+        match self.state {
+            State::OutOfMemory => 1 << 20,
+            _ if self.may_evict => 2 << 20,
+            State::Normal
+            | State::Loading
+            | State::Busy
+            | State::Replica
+            | State::MasterDown
+            | State::NoReplicas => 0,
+        }
+    }
+
+    fn maxmemory_policy(&self) -> &'static str {
+        if self.may_evict { "allkeys-lru" } else { "noeviction" }
     }
 
     fn server_section(&self) -> String {
@@ -37,15 +50,20 @@ impl Server {
 
     fn memory_section(&self) -> String {
         format!(
-            "# Memory\r\nused_memory:{}\r\nmaxmemory:{}\r\nmaxmemory_policy:noeviction\r\n",
+            "# Memory\r\nused_memory:{}\r\nmaxmemory:{}\r\nmaxmemory_policy:{}\r\n",
             2 << 20,
             self.maxmemory(),
+            self.maxmemory_policy(),
         )
     }
 
     fn persistence_section(&self) -> String {
         let loading = u8::from(self.state == State::Loading);
         format!("# Persistence\r\nloading:{loading}\r\naof_enabled:0\r\n")
+    }
+
+    fn stats_section(&self) -> String {
+        format!("# Stats\r\nevicted_keys:{}\r\n", self.process.evicted_keys)
     }
 
     fn replication_section(&self) -> String {
@@ -91,10 +109,11 @@ impl Server {
 }
 
 /// The sections in the order in which they are written.
-const SECTIONS: [(&str, fn(&Server) -> String); 6] = [
+const SECTIONS: [(&str, fn(&Server) -> String); 7] = [
     ("server", Server::server_section),
     ("memory", Server::memory_section),
     ("persistence", Server::persistence_section),
+    ("stats", Server::stats_section),
     ("replication", Server::replication_section),
     ("cluster", Server::cluster_section),
     ("keyspace", Server::keyspace_section),
@@ -110,7 +129,7 @@ pub(super) fn info(
     let everything = wanted.is_empty() || wanted.iter().any(all);
     let is_known = |name: &&[u8]| all(name) || SECTIONS.iter().any(|(known, _)| is(name, known));
     if !wanted.iter().all(is_known) {
-        server.unsupported.omit("INFO with a section such as clients or stats");
+        server.unsupported.omit("INFO with a section such as clients or cpu");
     }
     let sections = SECTIONS
         .iter()
@@ -131,7 +150,7 @@ pub(super) fn config_get(
         ("databases", "16"),
         ("maxclients", "10000"),
         ("maxmemory", &maxmemory),
-        ("maxmemory-policy", "noeviction"),
+        ("maxmemory-policy", server.maxmemory_policy()),
         ("save", ""),
         ("timeout", "0"),
     ];

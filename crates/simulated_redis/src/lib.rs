@@ -35,6 +35,7 @@ mod replication;
 mod reply;
 mod request;
 mod scripts;
+mod sentinel;
 mod sets;
 mod slots;
 mod sorted_sets;
@@ -80,6 +81,9 @@ use replication::Replication;
 #[doc(hidden)]
 pub use replication::Snapshot;
 use scripts::ScriptCache;
+#[doc(hidden)]
+pub use sentinel::Monitored;
+use sentinel::Sentinel;
 use slots::Slots;
 #[doc(hidden)]
 pub use slots::{SlotTable, slot_of};
@@ -158,6 +162,12 @@ pub struct StoredKey<'a> {
 #[derive(Debug)]
 pub struct Server {
     version: Version,
+    /// The name under which other servers announce it. Empty outside a simulated network.
+    host: String,
+    /// Whether its policy is to evict keys when its memory is full.
+    may_evict: bool,
+    /// Set if the server is a Sentinel.
+    sentinel: Option<Sentinel>,
     /// The first is `default`.
     users: Vec<User>,
     clock: ServerClock,
@@ -195,6 +205,7 @@ struct Process {
     last_connection: u64,
     /// In seconds since 1970, as Redis computes its uptime.
     started_s: i64,
+    evicted_keys: u64,
 }
 
 impl Server {
@@ -216,10 +227,14 @@ impl Server {
             random: seed,
             last_connection: 0,
             started_s: wall_us.div_euclid(1_000_000).saturating_sub(uptime_s),
+            evicted_keys: 0,
         };
         process.draw_run_id();
         Server {
             version,
+            host: String::new(),
+            may_evict: false,
+            sentinel: None,
             users: all_users,
             clock,
             state: State::default(),
@@ -256,6 +271,13 @@ impl Server {
     #[must_use]
     pub fn with_order(self, seed: u64) -> Server {
         Server { order: Order::seeded(seed), ..self }
+    }
+
+    /// Sets the name under which other servers announce it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_host(self, host: String) -> Server {
+        Server { host, ..self }
     }
 
     // ---- connections -------------------------------------------------------------------------
@@ -356,6 +378,18 @@ impl Server {
         }
     }
 
+    /// Gives it a `maxmemory` and the policy `allkeys-lru`. It still evicts only what [`evict`](Self::evict) names.
+    pub fn enable_eviction(&mut self) {
+        self.may_evict = true;
+    }
+
+    /// Evicts a key, as a server does whose memory is full. Does nothing if there is no such key.
+    pub fn evict(&mut self, now: Duration, key: &str) {
+        let is_evicted = |name: &[u8]| name == key.as_bytes();
+        self.process.evicted_keys += self.keys(now).filter(|it| is_evicted(it.name)).count() as u64;
+        self.remove_keys(now, is_evicted);
+    }
+
     /// Sets the reply, in RESP, to requests that begin with these arguments. They are not run. This
     /// is for commands that the simulated server lacks, such as `SENTINEL`, and for errors such as
     /// `MOVED`. If several beginnings fit, the longest counts. `None` removes the reply.
@@ -393,6 +427,7 @@ impl Server {
         }
         self.process.number += 1;
         self.process.last_connection = 0;
+        self.process.evicted_keys = 0;
         self.process.started_s = self.clock.now_us(now).div_euclid(1_000_000);
         self.process.draw_run_id();
         self.set_time(now);

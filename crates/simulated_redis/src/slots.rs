@@ -73,9 +73,11 @@ impl Server {
         self.slots = Some(Slots { node, table });
     }
 
-    /// Sets the reply to `CLUSTER SLOTS`: the first and last slot of each shard, and the host of its primary.
-    /// This does not change which commands the server runs.
+    /// Sets the replies to `CLUSTER SLOTS` and `CLUSTER NODES`: the first and last slot of each shard, and the host of
+    /// its primary. This does not change which commands the server runs.
     pub fn announce_shards(&mut self, shards: impl IntoIterator<Item = (usize, usize, String)>) {
+        let shards = Vec::from_iter(shards);
+        self.announce_nodes(&shards);
         let shards = shards.into_iter().map(|(first, last, host)| {
             let length = host.len();
             format!(
@@ -85,6 +87,24 @@ impl Server {
         let shards = Vec::from_iter(shards);
         let reply = format!("*{}\r\n{}", shards.len(), shards.concat());
         self.answer(&["CLUSTER", "SLOTS"], Some(&reply));
+    }
+
+    /// The id of each node is its host.
+    fn announce_nodes(&mut self, shards: &[(usize, usize, String)]) {
+        let mut ranges = BTreeMap::from([(self.host.as_str(), Vec::new())]);
+        for (first, last, host) in shards {
+            ranges.entry(host).or_default().push(format!(" {first}-{last}"));
+        }
+        let lines = ranges.iter().map(|(host, ranges)| {
+            let myself = if *host == self.host { "myself," } else { "" };
+            let role = if ranges.is_empty() { "slave" } else { "master" };
+            format!(
+                "{host} {host}:6379@16379 {myself}{role} - 0 0 1 connected{}\n",
+                ranges.concat()
+            )
+        });
+        let text = String::from_iter(lines);
+        self.answer(&["CLUSTER", "NODES"], Some(&format!("${}\r\n{text}\r\n", text.len())));
     }
 
     /// Empty if the server is not part of a cluster.

@@ -124,7 +124,13 @@ async fn the_fixes_work_on_real_redis() -> TestResult {
     let server = leasehold_tests::Server::start();
     let url = server.url();
     let instance = async |customer| {
-        serve(&url, Client::connect([url.as_str()]).await?, Config::default(), customer).await
+        serve(
+            &url,
+            Client::builder().node(url.as_str()).fresh_servers(true).connect().await?,
+            Config::default(),
+            customer,
+        )
+        .await
     };
     tokio::try_join!(instance(0), instance(1))?;
     check_books(redis::Client::open(url.as_str())?.get_multiplexed_async_connection().await?).await

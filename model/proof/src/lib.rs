@@ -9,6 +9,7 @@
 //!    to three nodes, and for every call in the model checker, the simulator, the property tests and
 //!    recordings.
 //!
+//! [`tenure`] extends exclusion to nodes that fail over or evict keys, with any number of witnesses.
 //! [`rivals`] lets the model checker search one client in place of any number.
 //!
 //! All formulas are functions that are generic over [`logic::Logic`]. The solver and the tests read
@@ -21,4 +22,5 @@ pub mod logic;
 pub mod release_order;
 pub mod rivals;
 pub mod solver;
+pub mod tenure;
 pub mod timing;

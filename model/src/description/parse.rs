@@ -194,8 +194,12 @@ fn this_library(file: &Field<'_>, settings: &mut Settings) -> Result<()> {
 
     let options = file.get("options");
     let max_ttl = options.get("max_ttl");
-    if options.get("restart_guard").flag()?.unwrap_or(settings.nodes >= 3) {
+    let restart_guard = options.get("restart_guard").flag()?;
+    if restart_guard.unwrap_or(settings.nodes >= 3) {
         settings.max_ttl = Some(max_ttl.duration()?.unwrap_or(MAX_TTL));
+    } else if restart_guard.is_none() {
+        settings.max_ttl =
+            Some(leasehold_protocol::tenure::longest_ttl(settings.ttl, max_ttl.duration()?));
     } else if max_ttl.is_set() {
         return Err(max_ttl.error("has no effect; set restart_guard = true, or remove it"));
     }

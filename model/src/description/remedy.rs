@@ -89,7 +89,7 @@ fn change(
             "Or end each lease early enough to cover the clock skew, or let your storage check \
              fencing tokens. In the file: margin in [clocks]"
         }
-        _ if has_lost_data && scope.settings().faults.failovers > 0 => {
+        _ if has_lost_data && !is_ours && scope.settings().faults.failovers > 0 => {
             "Here a replica took over without the lock: lock on independent servers, wait for all \
              replicas, or let your storage check fencing tokens."
         }

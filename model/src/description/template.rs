@@ -34,7 +34,7 @@ const OPTIONS: [(&str, &str); 8] = [
     ("tries", "1                  # one try per call; further tries have the same token"),
     ("set_nx_on_extend", "true    # WithSetNXOnExtend"),
     ("fail_fast", "true           # WithFailFast"),
-    ("restart_guard", "true    # the default with three or more nodes"),
+    ("restart_guard", "true    # the default"),
     ("max_ttl", "\"30s\""),
     ("repair", "false"),
     ("max_hold", "\"10m\""),

@@ -112,9 +112,11 @@ fn options_and_faults_change_the_verdict() {
     ] {
         assert_eq!(errors(&format!("{GO}nodes = 1\n{WAIT}{field}")), expected, "{field}");
     }
-    let ours = "library = 'leasehold'\nttl = '8s'\nnodes = 1\nfaults = ['amnesia']\n";
-    assert_eq!(errors(ours), two_holders);
-    assert_eq!(errors(&format!("{ours}options.restart_guard = true")), "");
+    for fault in ["amnesia", "failover"] {
+        let ours = format!("library = 'leasehold'\nttl = '8s'\nnodes = 1\nfaults = ['{fault}']\n");
+        assert_eq!(errors(&ours), "", "{fault}");
+        assert_eq!(errors(&format!("{ours}options.restart_guard = false")), two_holders, "{fault}");
+    }
 }
 
 const TWO_HOLDERS: &str = "two_holders, held_without_majority";

@@ -64,7 +64,7 @@ fn a_replica_may_be_ahead_by_exactly_the_drift_allowance() {
                 let settings =
                     Settings { planned_failovers, drift_floor, replica_clock_ahead, ..planned(1) };
                 let expected = Expected::Exclusion(replica_clock_ahead == drift_floor);
-                let cell = SweepCell { x: 0, y: 0, settings, expected };
+                let cell = SweepCell { x: 0, y: 0, searched: settings.into(), expected };
                 assert!(cell.search(&CONTROL).unwrap().matches(expected), "{cell:?}");
             }
         }

@@ -12,4 +12,5 @@ mod progress;
 mod reductions;
 mod rivals;
 mod slot_moves;
+mod tenure;
 mod verdicts;

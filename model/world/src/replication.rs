@@ -89,8 +89,6 @@ impl<I: WorldTime> Node<I> {
             self.gone_at = self.gone_at.plus(-scope.settings().replica_clock_ahead);
             self.expire();
         }
-        // The replica has been running for long, so the restart guard of a client that was not
-        // connected before counts it at once.
         self.restart(0);
     }
 
@@ -142,6 +140,9 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         self.faults.failovers = spend(self.faults.failovers);
         let failed = &mut self.nodes[usize::from(node)];
         failed.take_over(scope);
+        // The restart guard sees a promotion, and waits as after a restart. While the old primary keeps running, it
+        // also needs witnesses, which only the model of tenure has.
+        failed.restart(scope.guarded_for());
         failed.replica = failed.copy();
         self.process_ended(scope, node, effects);
     }

@@ -13,6 +13,7 @@
 //! slip once in each. So a node gains at most T - m - 1 ticks in that time, even if more slips are
 //! allowed.
 
+use leasehold_model::sweep_cell::Searched;
 use leasehold_protocol::Span;
 use leasehold_world::counted;
 
@@ -64,7 +65,7 @@ fn table(nodes: u8, ttls: std::ops::RangeInclusive<Span>, (dn, dc): (u8, u8)) ->
             let gain = Span::from(dn).min(ttl - margin - 1);
             let breaks = margin < gain + Span::from(dc);
             let expected = if breaks { Expected::Breaks } else { Expected::Holds };
-            cells.push(SweepCell { x, y, settings, expected });
+            cells.push(SweepCell { x, y, searched: settings.into(), expected });
         }
     }
     let title = format!("{}, dn = {dn}, dc = {dc}", counted(nodes, "node"));
@@ -74,8 +75,9 @@ fn table(nodes: u8, ttls: std::ops::RangeInclusive<Span>, (dn, dc): (u8, u8)) ->
 /// Whether m < dn + dc alone would predict another result, because the node cannot gain dn ticks in
 /// this cell.
 fn beyond_budget(cell: &SweepCell) -> bool {
-    let faults = &cell.settings.faults;
+    let Searched::World(settings) = &cell.searched else { return false };
+    let faults = &settings.faults;
     let slips = Span::from(faults.node_slips) + Span::from(faults.client_slips);
-    let plain = cell.settings.drift_floor < slips;
+    let plain = settings.drift_floor < slips;
     plain != (cell.expected == Expected::Breaks)
 }

@@ -75,7 +75,7 @@ fn search(kind: SweepKind, timeout: Option<Duration>, stop: &AtomicBool) -> Resu
             };
             let control = Control { threads, progress: &progress, cross_check_up_to: 0 };
             let same = |known: &&(&SweepCell, Found)| {
-                (&known.0.settings, known.0.expected) == (&cell.settings, cell.expected)
+                (&known.0.searched, known.0.expected) == (&cell.searched, cell.expected)
             };
             if let Some((_, found)) = searched.iter().find(same) {
                 row.push(found.clone());
@@ -205,7 +205,8 @@ impl Swept {
         for mismatch in &mismatches {
             report.finding(Level::Error, mismatch, "");
         }
-        let states: Vec<usize> = self.cells().map(|(_, _, found)| found.states).collect();
+        let states: Vec<usize> =
+            self.cells().map(|(_, _, found)| found.states).filter(|it| *it > 0).collect();
         let text = format!(
             "{} of {} cells are as expected; {} states in total, {} to {} for each cell",
             self.matching_cells(),
@@ -256,8 +257,8 @@ fn cell_text(cell: &SweepCell, found: &Found) -> String {
     }
     let mark = if found.matches(cell.expected) { "" } else { "!" };
     match found.steps() {
-        Some(_) if is_about_exclusion(cell) => format!("unsafe{mark}"),
-        None if is_about_exclusion(cell) => format!("safe{mark}"),
+        _ if is_about_exclusion(cell) && found.two_holders() => format!("unsafe{mark}"),
+        _ if is_about_exclusion(cell) => format!("safe{mark}"),
         Some(steps) => format!("{steps}{mark}"),
         None if !found.broken.is_empty() => format!("broken{mark}"),
         None if shows_states(cell) => format!("{}{mark}", found.states),

@@ -73,7 +73,7 @@ fn table(title: &str, guard: Guard, margin: Span, pairs: &[(Span, Span)]) -> Tab
             };
             let breaks = counts_after < longer - margin;
             let expected = if breaks { Expected::Breaks } else { Expected::Holds };
-            cells.push(SweepCell { x, y, settings, expected });
+            cells.push(SweepCell { x, y, searched: settings.into(), expected });
         }
     }
     let pair = |&(shorter, longer): &(Span, Span)| format!("{shorter} and {longer}");

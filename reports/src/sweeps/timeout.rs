@@ -40,7 +40,12 @@ fn table(ttl: Span) -> Table {
             settings.renew_every = ttl / 3;
             settings.node_timeout = node_timeout;
             settings.release_within = release_within;
-            cells.push(SweepCell { x, y, settings, expected: Expected::HoldsFor(release_within) });
+            cells.push(SweepCell {
+                x,
+                y,
+                searched: settings.into(),
+                expected: Expected::HoldsFor(release_within),
+            });
         }
     }
     Table {

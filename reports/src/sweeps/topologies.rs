@@ -2,23 +2,30 @@
 //!
 //! Two clients compete for a lock, and one fault happens at any moment. Can both hold the lock?
 
-use leasehold_model::topologies::{Data, Fault, TOPOLOGIES};
+use leasehold_model::sweep_cell::Searched;
+use leasehold_model::tenure;
+use leasehold_model::topologies::{Data, Fault, ONE_ADDRESS, Survives, TOPOLOGIES, Topology};
 use leasehold_world::Settings;
 
 use super::{Expected, Sweep, SweepCell, Table, base_settings, labels};
 
 /// What the model assumes and real servers may violate: which safe cells, and their premises.
-pub(super) const PREMISES: [[&str; 2]; 6] = [
+pub(super) const PREMISES: [[&str; 2]; 7] = [
     [
         "all",
-        "Clocks run at the right rate, within the drift allowance. Nothing evicts, deletes or \
+        "Clocks run at the right rate, within the drift allowance. Nobody deletes or \
          overwrites a lock. All clients use the same nodes. The manual's page on the proof has the complete \
          list.",
     ],
     [
         "safe only with the restart guard",
-        "Every client uses the guard, with a `max_ttl` of at least the longest TTL. A restart \
-         closes the connections of the clients: no proxy keeps them open.",
+        "Every client uses the guard, and waits for at least the longest TTL. It may read `INFO`, and nobody \
+         resets the statistics. A restart closes the connections of the clients: no proxy keeps them open.",
+    ],
+    [
+        "failover with the restart guard",
+        "Every client has the same Sentinels, and lists all of them. In a cluster, there is no `TAKEOVER` while \
+         the old primary runs, and no slot leaves a shard while that shard is waited for.",
     ],
     [
         "appendfsync always, power loss",
@@ -40,8 +47,7 @@ pub(super) const PREMISES: [[&str; 2]; 6] = [
     ],
     [
         "independent servers",
-        "No node fails over to a replica. A lock may be stored by a bare majority, so one \
-         failover is enough for two holders.",
+        "No node fails over to a replica. Otherwise the rows about three primaries apply.",
     ],
 ];
 
@@ -53,7 +59,7 @@ pub(super) fn sweep() -> Sweep {
              the lock at the same time?"
                 .to_owned(),
             "A primary that restarts before a failover is like one server with the same persistence. \
-             The restart guard notices a failover only if the client was connected before it."
+             A primary with replicas is found through Sentinels, or is a shard of a cluster."
                 .to_owned(),
             "In a failover, the primary dies and one of its two replicas takes over. In a planned \
              failover, the old primary keeps running, and each client learns of the new one at any \
@@ -65,6 +71,10 @@ pub(super) fn sweep() -> Sweep {
             "With `appendfsync everysec`, a crash of the process can also lose a lock: while the disk is \
              busy, Redis answers up to two seconds before it writes to its file."
                 .to_owned(),
+            "The restart guard is on by default. Evictions, and the failovers and single restarts that only the guard \
+             makes safe, are searched in the model of tenure, `model/src/tenure.rs`. It has one node with three \
+             witnesses, runs the library's rule, and lets a holder store its key again."
+                .to_owned(),
             "Crashes, failovers and clock steps are confirmed on real servers, except for MemoryDB: \
              `tests/library/topologies.rs` and `planned_failover.rs`. The tests also replay every \
              counterexample below on real servers."
@@ -72,7 +82,7 @@ pub(super) fn sweep() -> Sweep {
         ],
         x_label: "fault",
         y_label: "servers",
-        tables: vec![table("without the restart guard", false), table("with it", true)],
+        tables: vec![table("without the restart guard", false), table("with it, as by default", true)],
     }
 }
 
@@ -85,15 +95,16 @@ fn table(title: &str, guard: bool) -> Table {
             let mut settings = base_settings(topology.nodes, ttl, &[None, None]);
             settings.roles[0].renewals = renewals;
             add_fault(fault, &mut settings);
-            // The guard acts only on a young process. Without a restart, both tables have the same
-            // states, so they share the large searches.
+            // What is safe without the guard is safe with it, and it does nothing about a clock step. So both
+            // tables share those large searches.
             let restarts = matches!(fault, Fault::Crash(_) | Fault::PowerLoss(_));
-            let is_shared = topology.nodes > 1 && !restarts;
+            let is_shared = !restarts && (topology.nodes > 1 || fault != Fault::ClockStep);
             settings.max_ttl = (guard && !is_shared).then_some(settings.ttl);
             cells.push(SweepCell {
                 x: fault.column(),
                 y,
-                settings,
+                searched: tenure_scope(topology, fault, survives, guard)
+                    .map_or(settings.into(), Searched::Tenure),
                 expected: Expected::Exclusion(survives.is_safe(guard)),
             });
         }
@@ -104,6 +115,31 @@ fn table(title: &str, guard: bool) -> Table {
         y_ticks: labels(TOPOLOGIES.iter().rev().map(|topology| topology.name)),
         cells,
     }
+}
+
+/// The scope of a cell that the model of tenure decides.
+fn tenure_scope(
+    topology: &Topology,
+    fault: Fault,
+    survives: Survives,
+    guard: bool,
+) -> Option<tenure::Scope> {
+    let depends_on_guard =
+        guard && (survives == Survives::WithGuard || topology.name == ONE_ADDRESS.name);
+    let mut faults = tenure::Faults::default();
+    match fault {
+        Fault::Eviction => faults.evictions = 1,
+        _ if !depends_on_guard => return None,
+        Fault::Crash(_) | Fault::PowerLoss(_) if topology.nodes == 1 => faults.crashes = 1,
+        // A successor whose clock is ahead has lost the key at worst.
+        Fault::Failover(_) | Fault::ReplicaAhead(_) | Fault::ReplicaFarAhead(_) => {
+            faults.failovers = 1
+        }
+        Fault::PlannedFailover(_) => faults.planned_failovers = 1,
+        Fault::Crash(_) | Fault::PowerLoss(_) | Fault::ClockStep => return None,
+    }
+    let (has_witnesses, has_spare_node) = (topology.has_witnesses, topology.nodes > 1);
+    Some(tenure::Scope { is_guarded: guard, has_witnesses, has_spare_node, faults, mutant: None })
 }
 
 fn add_fault(fault: Fault, settings: &mut Settings) {
@@ -131,5 +167,7 @@ fn add_fault(fault: Fault, settings: &mut Settings) {
             settings.replica_clock_ahead += 1;
         }
         Fault::ClockStep => faults.node_slips = 1,
+        // Only the model of tenure has it.
+        Fault::Eviction => {}
     }
 }

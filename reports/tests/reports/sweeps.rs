@@ -2,9 +2,9 @@
 
 use clap::ValueEnum;
 use leasehold_model::Control;
-use leasehold_model::sweep_cell::{Expected, Found, SweepCell};
+use leasehold_model::sweep_cell::{Expected, Found, Searched, SweepCell};
 use leasehold_reports::sweeps::{Sweep, SweepKind, Table};
-use leasehold_world::Property;
+use leasehold_world::{Property, Settings};
 
 const CONTROL: Control<'_> = Control { threads: 2, progress: &|_| true, cross_check_up_to: 0 };
 
@@ -31,16 +31,21 @@ fn count_results(searched: &[(SweepCell, Found)]) -> (usize, usize) {
     (breaks, searched.len() - breaks)
 }
 
+fn settings_of(cell: &SweepCell) -> &Settings {
+    let Searched::World(settings) = &cell.searched else { panic!("{cell:?}") };
+    settings
+}
+
 #[test]
 #[ignore = "slow"]
 fn exclusion_breaks_if_clocks_slip_by_more_than_the_margin() {
     let searched =
-        search_and_compare(&SweepKind::Drift.sweep(), |_, cell| cell.settings.nodes == 1);
+        search_and_compare(&SweepKind::Drift.sweep(), |_, cell| settings_of(cell).nodes == 1);
     assert_eq!(count_results(&searched), (72, 63));
     let plain = searched.iter().filter(|(cell, found)| {
-        let faults = &cell.settings.faults;
+        let faults = &settings_of(cell).faults;
         let slips = i64::from(faults.node_slips + faults.client_slips);
-        found.two_holders() == (cell.settings.drift_floor < slips)
+        found.two_holders() == (settings_of(cell).drift_floor < slips)
     });
     // In the other three cells, the node would have to gain two ticks during a validity of two
     // ticks.
@@ -51,8 +56,8 @@ fn exclusion_breaks_if_clocks_slip_by_more_than_the_margin() {
 #[ignore = "slow"]
 fn three_nodes_have_the_same_threshold_as_one() {
     let searched = search_and_compare(&SweepKind::Drift.sweep(), |_, cell| {
-        let faults = &cell.settings.faults;
-        cell.settings.nodes == 3 && cell.settings.ttl == 2 && faults.node_slips < 2
+        let faults = &settings_of(cell).faults;
+        settings_of(cell).nodes == 3 && settings_of(cell).ttl == 2 && faults.node_slips < 2
     });
     assert_eq!(count_results(&searched), (3, 1));
 }
@@ -63,7 +68,7 @@ fn exclusion_breaks_if_a_server_restarts_before_its_lost_leases_end() {
     let searched = search_and_compare(&SweepKind::Restart.sweep(), |_, _| true);
     let broken = |mutant: bool, guard: bool| {
         let breaks = |(cell, found): &&(SweepCell, Found)| {
-            let settings = &cell.settings;
+            let settings = settings_of(cell);
             found.two_holders()
                 && settings.mutant.is_some() == mutant
                 && settings.max_ttl.is_some() == guard
@@ -83,30 +88,33 @@ fn exclusion_breaks_if_a_server_restarts_before_its_lost_leases_end() {
 #[ignore = "slow"]
 fn the_timeouts_do_not_affect_safety() {
     let sweep = SweepKind::Timeout.sweep();
-    let searched = search_and_compare(&sweep, |_, cell| cell.settings.ttl == 3);
+    let searched = search_and_compare(&sweep, |_, cell| settings_of(cell).ttl == 3);
     assert_eq!(searched.len(), 16);
     for (cell, found) in searched {
-        assert_eq!(cell.expected, Expected::HoldsFor(cell.settings.release_within));
-        assert_eq!(found.longest_release, Some(cell.settings.release_within));
+        assert_eq!(cell.expected, Expected::HoldsFor(settings_of(&cell).release_within));
+        assert_eq!(found.longest_release, Some(settings_of(&cell).release_within));
     }
 }
 
 #[test]
 fn one_node_survives_only_what_its_topology_promises() {
     let searched =
-        search_and_compare(&SweepKind::Topologies.sweep(), |_, cell| cell.settings.nodes == 1);
-    for (cell, found) in &searched {
+        search_and_compare(&SweepKind::Topologies.sweep(), |_, cell| match &cell.searched {
+            Searched::World(settings) => settings.nodes == 1,
+            Searched::Tenure(scope) => !scope.has_spare_node,
+        });
+    let is_of_world = |cell: &SweepCell| matches!(cell.searched, Searched::World(_));
+    for (cell, found) in searched.iter().filter(|(cell, _)| is_of_world(cell)) {
         let trace = found.counterexample.as_ref();
         assert_eq!(trace.is_some(), cell.expected == Expected::Exclusion(false));
         assert!(trace.is_none_or(|trace| trace.breaks == Some(Property::WindowExclusion)));
     }
-    assert_eq!(count_results(&searched), (38, 20));
+    assert_eq!(count_results(&searched), (44, 40));
     // With several nodes, the sweep relies on this.
     let (unguarded, guarded) = searched.split_at(searched.len() / 2);
-    for ((cell, without), (_, with)) in unguarded.iter().zip(guarded) {
-        let faults = cell.settings.faults;
-        let restarts = faults.crashes_keeping + faults.crashes_losing > 0;
-        assert!(restarts || without.states == with.states, "{cell:?}");
+    for ((_, without), (cell, with)) in unguarded.iter().zip(guarded) {
+        let is_clock_step = is_of_world(cell) && settings_of(cell).faults.node_slips > 0;
+        assert!(!is_clock_step || without.states == with.states, "{cell:?}");
     }
 }
 
@@ -114,7 +122,7 @@ fn one_node_survives_only_what_its_topology_promises() {
 fn every_sweep_has_all_its_cells() {
     let cells =
         |kind: &SweepKind| kind.sweep().tables.iter().map(|table| table.cells.len()).sum::<usize>();
-    assert_eq!(Vec::from_iter(SweepKind::value_variants().iter().map(cells)), [153, 126, 90, 90]);
+    assert_eq!(Vec::from_iter(SweepKind::value_variants().iter().map(cells)), [153, 126, 90, 124]);
 }
 
 #[test]

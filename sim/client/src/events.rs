@@ -35,6 +35,8 @@ pub(crate) fn follow(monitor: &Monitor, number: usize, client: &Client) {
                 check.clock_step(node, *seconds);
             } else if let Event::Lost { key, loss: Loss::Expired, votes: Some(votes) } = &event {
                 check.expiry(key, votes);
+            } else if let Event::Acquired { key, .. } | Event::Extended { key, .. } = &event {
+                check.monitor.check_witnesses(number, key, matches!(event, Event::Acquired { .. }));
             }
         }
     });
@@ -64,7 +66,7 @@ impl EventCheck {
             return;
         }
         let plan = self.monitor.plan();
-        // Clients of a deployment use no guard.
+        // In a deployment, any server may be the one behind the node.
         if plan.deployment.is_some() {
             return;
         }

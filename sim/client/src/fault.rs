@@ -167,7 +167,15 @@ pub(crate) const RECONNECT_MS: u64 = 2_500;
 /// How long the restart guard ignores a new process or primary, or one whose age is unknown.
 pub(crate) const RESTART_GUARD_MS: u64 = 31_000;
 
+/// The same in a deployment, whose TTL is at most 10 s: one term, that TTL, and what rounding and drift add.
+pub(crate) const TENURE_MS: u64 = 13_500;
+
 impl Plan {
+    /// Whether the clients of a deployment keep the restart guard.
+    pub(crate) fn is_guarded_deployment(&self) -> bool {
+        self.deployment.as_ref().is_some_and(|it| it.restart_guard)
+    }
+
     /// More than a round trip takes without faults.
     pub(crate) fn round_trip(&self) -> Duration {
         // A reply can be behind two `WAIT`s.
@@ -229,6 +237,11 @@ impl Plan {
         match fault.kind {
             FaultKind::Partition if fault.client.is_some_and(|other| other != client) => 0..0,
             FaultKind::FastClock | FaultKind::SlowClock | FaultKind::LostNotifications => 0..0,
+            FaultKind::Crash | FaultKind::PlannedFailover | FaultKind::UnplannedFailover
+                if self.is_guarded_deployment() =>
+            {
+                fault.at_ms..over_ms + TENURE_MS
+            }
             FaultKind::Crash if self.deployment.is_some() => fault.at_ms..over_ms,
             FaultKind::Restricted => 0..self.clients[client].connects_ms + RESTART_GUARD_MS,
             _ if is_restricted => fault.at_ms..u64::MAX,

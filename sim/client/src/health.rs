@@ -7,7 +7,7 @@ use leasehold::{Client, Guard, ReleaseError};
 use tokio::runtime::Handle;
 use tokio::time::{sleep, sleep_until};
 
-use crate::fault::{Fault, FaultKind, RECONNECT_MS, RESTART_GUARD_MS};
+use crate::fault::{Fault, FaultKind, RECONNECT_MS, RESTART_GUARD_MS, TENURE_MS};
 use crate::monitor::{Monitor, ViolationKind};
 use crate::plan::Plan;
 use crate::stats::Situation;
@@ -198,7 +198,14 @@ impl HealthCheck<'_> {
         let leads_to_unknown_process =
             |fault: &Fault| matches!(fault.kind, FaultKind::Failover | FaultKind::Restricted);
         let is_guarded = self.monitor.plan().faults.iter().any(leads_to_unknown_process);
-        let guard = if is_guarded { RESTART_GUARD } else { Duration::ZERO };
+        let guard = if self.monitor.plan().is_guarded_deployment() {
+            // An idle client of a cluster sees a promotion only now.
+            Duration::from_millis(TENURE_MS)
+        } else if is_guarded {
+            RESTART_GUARD
+        } else {
+            Duration::ZERO
+        };
         match self
             .client
             .acquire_within(&self.monitor.plan().key_name(key), RECONNECT + guard)

@@ -163,6 +163,9 @@ impl Monitor {
     }
 
     fn explain_overlap(&self, pair: &[Holder; 2]) -> Option<Cause> {
+        if self.plan().is_guarded_deployment() {
+            return None;
+        }
         match pair.each_ref().map(|holder| self.backing(holder)) {
             [Backing::Unexplained, _]
             | [_, Backing::Unexplained]
@@ -211,6 +214,7 @@ impl Monitor {
         used.push(UsedToken { token, grant: holder.grant.clone(), is_unexplained });
         drop(holders);
         let explain = |earlier: &UsedToken| match backing {
+            _ if self.plan().is_guarded_deployment() => None,
             // A clock loses no count. It only lets a later lease use its token first.
             Backing::Predicted(Cause::ClockAhead)
                 if !self.history().is_earlier(&holder.grant, &earlier.grant) =>

@@ -72,7 +72,7 @@ pub enum ViolationKind {
     Blame,
     /// A client did something that is impossible in the model of the model checker.
     Model,
-    /// A client counted a restarted server before the locks that it may have forgotten had expired.
+    /// A client counted a server that had restarted or taken over too recently, or that no witnesses confirmed.
     Unguarded,
     /// A client reported a jump of a clock that had not jumped.
     FalseClockStep,
@@ -171,7 +171,9 @@ impl Monitor {
     /// Must be called in a tokio runtime.
     pub(crate) fn new(plan: &Plan, nodes: Nodes, has_timeline: bool) -> Monitor {
         let host = |(number, client): (usize, &ClientPlan)| {
-            nodes.host(plan.host_seed(number), client.drift_ppm).with_mutant(plan.mutant)
+            nodes
+                .host(plan.host_seed(number), client.drift_ppm)
+                .with_mutants(plan.mutant, plan.tenure_mutant)
         };
         let hosts = plan.clients.iter().enumerate().map(host).collect();
         Monitor(Arc::new(Shared {

@@ -39,6 +39,9 @@ pub struct Plan {
     /// The defect in the state machine of every client, if any.
     #[serde(default, skip_serializing_if = "is_default", with = "leasehold_sim::mutant_by_name")]
     pub mutant: Option<Mutant>,
+    /// The defect in their rule of tenure, if any.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tenure_mutant: Option<leasehold_protocol::tenure::mutants::Mutant>,
     /// What is tried when the faults are over and the clients have recovered.
     #[serde(default, skip_serializing_if = "is_default")]
     pub episode: Option<Episode>,
@@ -342,6 +345,7 @@ impl Plan {
             wake_up: rng.percent(30),
             repair: draw_repair(seed, rng),
             mutant: None,
+            tenure_mutant: None,
             episode: None,
             feature: None,
             deployment: None,

@@ -115,9 +115,12 @@ pub(crate) fn builder(plan: &Plan, host: &Host) -> Builder {
         .nodes(endpoints(plan, host))
         .replicas(plan.deployment.as_ref().map_or(0, |it| it.awaited))
         .ttl(Duration::from_millis(plan.ttl_ms))
-        .restart_guard(plan.deployment.is_none())
         .ordered_commands(!plan.recount)
         .wake_up(plan.wake_up);
+    let builder = match &plan.deployment {
+        Some(deployment) if deployment.restart_guard => builder,
+        deployment => builder.restart_guard(deployment.is_none()),
+    };
     match plan.repair {
         Some(repair) => builder.repair(repair),
         None => builder,

@@ -73,6 +73,8 @@ impl Plan {
                         format!("a cluster of {}, each with {replicas}", counted(count, "shard"))
                     }
                 };
+                let guard = if deployment.restart_guard { "" } else { ", no restart guard" };
+                let servers = servers + guard;
                 match deployment.awaited {
                     0 => servers,
                     awaited => format!("{servers}, WAIT for {awaited}"),

@@ -271,10 +271,18 @@ impl User {
     fn must_survive(&self, fault: &Fault, belief: &Belief) -> bool {
         // A client of Sentinels may renew at the old primary for two seconds.
         const FAILOVER_TTL_MS: u64 = 4_000;
+        // With the restart guard, all Sentinels must have heard of the new one, and then a term must pass.
+        const GUARDED_FAILOVER_TTL_MS: u64 = 9_000;
         let plan = self.monitor.plan();
         let Some(deployment) = &plan.deployment else { return false };
         if fault.kind.moves_slot() {
             return self.request.keys.len() == 1 && !plan.clients[self.number].fenced;
+        }
+        if deployment.restart_guard {
+            return fault.kind == FaultKind::PlannedFailover
+                && deployment.awaited == 0
+                && plan.repairs()
+                && plan.ttl_ms >= GUARDED_FAILOVER_TTL_MS;
         }
         fault.kind == FaultKind::PlannedFailover
             && deployment.awaited == 0

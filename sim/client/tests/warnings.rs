@@ -57,7 +57,7 @@ async fn a_kill_that_succeeds_is_not_warned_about() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn fencing_through_sentinels_without_replicas_is_warned_about_once() {
+async fn unguarded_fencing_through_sentinels_is_warned_about_once() {
     const SENTINEL: &str = "redis+sentinel://node-0/mymaster";
     count_warnings();
     for case @ (url, replicas, is_fenced, warnings) in [
@@ -71,7 +71,7 @@ async fn fencing_through_sentinels_without_replicas_is_warned_about_once() {
         nodes.server(0, |server, _| server.answer(&["SENTINEL"], Some(primary)));
         nodes.server(1, |server, _| server.answer(&["WAIT"], Some(":1\r\n")));
         let builder = Client::builder().node(nodes.host(7, 0).endpoint(url).unwrap());
-        let client = builder.replicas(replicas).connect().await.unwrap();
+        let client = builder.replicas(replicas).restart_guard(false).connect().await.unwrap();
         for key in ["a", "b", "c"] {
             let lock = if is_fenced { client.lock(key).fenced() } else { client.lock(key) };
             lock.acquire().await.unwrap().release().await.unwrap();

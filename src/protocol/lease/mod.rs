@@ -446,7 +446,7 @@ impl<I: Instant, V: Copy> Lease<I, V> {
     /// long lease, one node at a time. The reply does not count in the current round.
     fn repair(&mut self, step: &mut Step<'_, I>, node: u8) {
         let wanted = self.phase == Phase::Held && step.config.settings().repair;
-        if wanted && step.moment.reachable.contains(node) {
+        if wanted && step.moment.reachable.without(step.moment.guarded).contains(node) {
             self.pending.insert(node);
             self.pending_set.insert(node);
             self.owed.insert(node);

@@ -42,7 +42,10 @@ impl LeaseState {
             false => context.votes.attempt(&self.config, round, self.needs),
         };
         let (retry, jitter) = (waiter.retry, random.next());
-        let delay = waiter.attempts.denied(&retry, denial.at(), round, votes.refusal, jitter);
+        let delay = match votes.tenure_wait().filter(|_| !is_adoption) {
+            Some((wait, cause)) => waiter.tenure_wait.denied(context.moment.now, wait, cause),
+            None => waiter.attempts.denied(&retry, denial.at(), round, votes.refusal, jitter),
+        };
         reporter.denied(self.key.display_name(), self.request, waiter.attempts.count(), &votes);
         waiter.handle.update(|snapshot| {
             snapshot.votes = Some(votes);

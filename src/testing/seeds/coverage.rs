@@ -13,7 +13,6 @@ use super::limits::LONGEST_TTL_MS;
 use super::run::Outcome;
 use super::texts::shown;
 use super::work::WorkCount;
-use crate::protocol::Config;
 
 /// A pass names so many keys.
 const MOST_KEYS: usize = 5;
@@ -60,7 +59,7 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    pub(super) fn new(seeds: &Seeds, config: &Config) -> Coverage {
+    pub(super) fn new(seeds: &Seeds) -> Coverage {
         Coverage {
             nodes: seeds.nodes,
             left_out: seeds.left_out.clone(),
@@ -70,7 +69,7 @@ impl Coverage {
                 seeds.drift_ppm()
             },
             has_long_pauses: seeds.long_pauses,
-            may_lose_data: seeds.may_lose_data(config),
+            may_lose_data: seeds.may_lose_data(),
             has_unguarded_data_loss: seeds.unguarded_data_loss,
             may_break_connections: seeds.allows(FaultKind::BrokenConnection),
             ..Coverage::default()

@@ -56,12 +56,12 @@ impl<'a> Limits<'a> {
 
     /// Messages can be as late as the fault is long. Then keys expire, and the work starts again.
     pub(super) fn cost_ms(&self, lasts_ms: u64, ttl_ms: u64) -> u64 {
-        2 * lasts_ms + RECONNECT_MS + guard_ms(self.config) + ttl_ms + self.calm.end_ms
+        2 * lasts_ms + RECONNECT_MS + self.seeds.guard_ms(self.config) + ttl_ms + self.calm.end_ms
     }
 
     pub(super) fn may_lose_data(&self) -> bool {
         match self.calm.node_requests {
-            0 => self.seeds.may_lose_data(self.config),
+            0 => self.seeds.may_lose_data(),
             // Other clients of the nodes have no restart guard.
             _ => self.seeds.unguarded_data_loss,
         }
@@ -91,11 +91,6 @@ impl<'a> Limits<'a> {
         };
         (is_allowed && seeds.allows(fault.kind.class())).then_some(fault)
     }
-}
-
-/// For how long the restart guard keeps a client from a node.
-pub(super) fn guard_ms(config: &Config) -> u64 {
-    config.max_ttl().unwrap_or(0).unsigned_abs() / 1_000
 }
 
 fn grants(lock: Lock, calm: &Outcome) -> Vec<(Trigger, Moment)> {

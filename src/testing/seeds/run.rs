@@ -187,7 +187,7 @@ impl Search {
             node_links: OnceLock::new(),
             unsupported: Arc::default(),
             calm_us,
-            guard_ms: super::limits::guard_ms(&self.config),
+            guard_ms: self.seeds.guard_ms(&self.config),
             data: OnceLock::new(),
             #[cfg(all(unix, feature = "testing-data"))]
             sockets: Arc::clone(&self.sockets),

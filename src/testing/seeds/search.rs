@@ -59,7 +59,7 @@ impl Search {
         seeds: RangeInclusive<u64>,
         is_replay: bool,
     ) -> Result<Coverage, Failure> {
-        let mut coverage = Coverage::new(&self.seeds, &self.config);
+        let mut coverage = Coverage::new(&self.seeds);
         for (number, pin) in (1..).zip(pins) {
             match self.play_pin(pin) {
                 PinResult::Passed => coverage.played_pins += 1,

@@ -9,7 +9,9 @@ use super::fault::FaultKind;
 use super::pin::Pin;
 use super::texts::shown;
 use crate::Builder;
+use crate::clock::span_of;
 use crate::protocol::Config;
+use crate::protocol::tenure::longest_ttl;
 use crate::testing::injector::tolerated_drift_ppm;
 
 /// Which seeds [`simulate`](super::simulate) runs, on how many nodes, and with which faults.
@@ -139,8 +141,22 @@ impl Seeds {
             && (kind != FaultKind::BrokenConnection || self.broken_connections)
     }
 
-    pub(super) fn may_lose_data(&self, config: &Config) -> bool {
-        self.unguarded_data_loss || config.max_ttl().is_some()
+    pub(super) fn may_lose_data(&self) -> bool {
+        self.unguarded_data_loss || self.is_guarded()
+    }
+
+    fn is_guarded(&self) -> bool {
+        self.client.options.restart_guard != Some(false)
+    }
+
+    /// For how long the restart guard keeps a client from a node.
+    pub(super) fn guard_ms(&self, config: &Config) -> u64 {
+        let max_ttl = config.max_ttl().or(self.client.options.max_ttl.map(span_of));
+        if self.is_guarded() {
+            longest_ttl(config.ttl(), max_ttl).unsigned_abs() / 1_000
+        } else {
+            0
+        }
     }
 
     /// The largest error in the rate of a clock.

@@ -163,7 +163,7 @@ fn default_faults_stay_within_what_the_settings_promise() {
     let client = seeds(1).client;
     for (nodes, client, assumption) in [
         (3, client.clone(), "no pause outlasts"),
-        (1, client.clone(), "no restart loses"),
+        (1, client.clone(), "no pause outlasts"),
         (3, client.clone().restart_guard(false), "no restart loses"),
         (1, client.restart_guard(true).drift(0, ms(0)), "at most 0 ppm"),
     ] {
@@ -189,8 +189,10 @@ fn a_node_without_the_guard_loses_data_on_request() {
         assert_ne!(loss, Ok(crate::Loss::Gone));
         Ok(())
     };
+    let unguarded = || seeds(100).nodes(1).client(seeds(1).client.restart_guard(false));
     alone(seeds(100).nodes(1), main).unwrap();
-    assert_fails(alone(seeds(100).nodes(1).unguarded_data_loss(true), main), "loses the locks");
+    alone(unguarded(), main).unwrap();
+    assert_fails(alone(unguarded().unguarded_data_loss(true), main), "loses the locks");
 }
 
 #[test]

@@ -159,6 +159,8 @@ impl Environment {
                 .env("TMPDIR", self.path(name))
                 .env("LEASEHOLD_PORT", port.to_string())
                 .env(OWNER, name);
+            // `test` has started the servers as new ones, and never restarts them.
+            command.env("LEASEHOLD_FRESH_SERVERS", "1");
             command
                 .env("LEASEHOLD_STATE", self.path("state"))
                 .env("LEASEHOLD_LOGS", self.path("logs"));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use leasehold::conformance::{MissingPermission, counter_pattern, explain_reply, key_pattern};
 use leasehold_protocol::permissions::{Feature, Lack};
 use leasehold_protocol::restart_guard::{certain_uptime_s, quorum_counts_in};
+use leasehold_protocol::tenure::TERM;
 use leasehold_protocol::{Drift, Span, quorum};
 use serde::Serialize;
 
@@ -116,7 +117,7 @@ fn check_server(node: &Node, nodes: &[Node], settings: &Settings) -> Vec<Finding
         replicas(node, settings),
         wait(node),
         fencing(node),
-        eviction(node),
+        eviction(node, settings.restart_guard),
         persistence(node, settings.restart_guard.is_some(), nodes.len()),
         fsync(node, settings.restart_guard.is_some()),
         version(node),
@@ -233,11 +234,18 @@ pub(super) fn missing_replicas(
 
 fn replicas(node: &Node, settings: &Settings) -> Option<Finding> {
     let Some(Role::Primary { replicas }) = node.info.role else { return None };
-    if replicas <= settings.replicas {
-        return None;
-    }
-    let text = "has replicas: after a failover, locks may be missing on the new primary";
-    let advice = "let all clients wait for all replicas (`Builder::replicas`), or disable failover";
+    let (text, advice) = match settings.restart_guard {
+        _ if replicas <= settings.replicas => return None,
+        Some(_) if node.has_witnesses() => return None,
+        Some(_) => (
+            "has replicas: if one is promoted while this server still runs, both grant locks",
+            "use a URL of Sentinel or Cluster, or let all clients wait for all replicas (`Builder::replicas`)",
+        ),
+        None => (
+            "has replicas: after a failover, locks may be missing on the new primary",
+            "keep the restart guard on in all clients, or let them wait for all replicas (`Builder::replicas`)",
+        ),
+    };
     Some(finding(Level::Warning, "replication", text, advice))
 }
 
@@ -278,13 +286,19 @@ pub(super) fn is_about_key(reply: &str) -> bool {
     reply.contains("NOPERM") && reply.contains("to access")
 }
 
-fn eviction(node: &Node) -> Option<Finding> {
+fn eviction(node: &Node, restart_guard: Option<Duration>) -> Option<Finding> {
     let info = &node.info;
     let policy = info.maxmemory_policy.as_deref().unwrap_or_default();
     let advice = "`CONFIG SET maxmemory-policy noeviction`, and set it in the configuration file";
     let (level, text) = match (info.evicts(), info.has_evicting_policy()) {
         (Some(true), _) => {
-            (Level::Error, format!("evicts locks when its memory is full ({policy})"))
+            let text = format!("evicts locks when its memory is full ({policy})");
+            match restart_guard {
+                Some(wait) => {
+                    (Level::Warning, format!("{text}, and then grants none for {wait:?}"))
+                }
+                None => (Level::Error, text),
+            }
         }
         (None, _) => (Level::Warning, "does not report whether it evicts keys".to_owned()),
         (Some(false), Some(true)) => {
@@ -435,7 +449,9 @@ fn refusals(node: &Node, settings: &Settings) -> Vec<Finding> {
         let by_hand = match *command {
             "CONFIG GET" => Some("check maxmemory-policy and appendonly yourself"),
             "TIME" => Some("check the clocks of the server and its replicas yourself"),
-            "CLUSTER NODES" => Some("compare the clocks of all shards yourself"),
+            "CLUSTER NODES" if settings.restart_guard.is_none() => {
+                Some("compare the clocks of all shards yourself")
+            }
             _ => None,
         };
         if !error.starts_with("NOPERM") {
@@ -471,7 +487,8 @@ fn refusals(node: &Node, settings: &Settings) -> Vec<Finding> {
 /// The seconds for which the restart guard still ignores this server.
 fn ignored_for_s(node: &Node, max_ttl: Duration) -> Option<i64> {
     let max_ttl_s = i64::try_from(max_ttl.as_millis().div_ceil(1_000)).unwrap_or(i64::MAX);
-    Some(max_ttl_s.saturating_sub(certain_uptime_s(node.uptime_s()?)).max(0))
+    let term_s = if node.has_witnesses() { TERM / 1_000_000 } else { 0 };
+    Some(max_ttl_s.saturating_add(term_s).saturating_sub(certain_uptime_s(node.uptime_s()?)).max(0))
 }
 
 /// The seconds until the restart guard accepts a majority of the servers. `None` without the

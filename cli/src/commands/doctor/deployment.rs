@@ -2,8 +2,8 @@
 //! not survive. Those are more than in the row if the servers violate one of its premises.
 
 use leasehold_model::topologies::{
-    ALWAYS, EVERYSEC, FIVE, PRIMARY, PRIMARY_ALL, PRIMARY_SOME, THREE, THREE_PRIMARIES,
-    THREE_PRIMARIES_ALL, WITHOUT_AOF,
+    ALWAYS, EVERYSEC, FIVE, ONE_ADDRESS, PRIMARY, PRIMARY_ALL, PRIMARY_SOME, THREE,
+    THREE_PRIMARIES, THREE_PRIMARIES_ALL, WITHOUT_AOF,
 };
 use serde::Serialize;
 
@@ -15,6 +15,9 @@ use super::server_info::{Persistence, Role};
 /// The report has no rows for these. Their risks are those of three primaries.
 const FIVE_PRIMARIES: &str = "5 primaries with replicas";
 const FIVE_PRIMARIES_ALL: &str = "5 primaries, clients wait for all replicas";
+
+/// No setting helps against this fault.
+const CLOCK_STEP: &str = "clock step";
 
 /// What the model checker says about servers like these.
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -37,6 +40,11 @@ impl Deployment {
         let unsafe_after = risks.iter().map(|(fault, _)| *fault).collect();
         let (_, improvement) = risks.into_iter().next()?;
         Some(Deployment { topology, restart_guard, unsafe_after, improvement })
+    }
+
+    /// Whether two clients can hold a lock although no clock jumps.
+    pub(super) fn has_avoidable_risk(&self) -> bool {
+        self.unsafe_after != [CLOCK_STEP]
     }
 
     /// One sentence for each field.
@@ -71,7 +79,8 @@ fn topology(nodes: &[Node], waits_for: u64) -> Option<&'static str> {
         }
         (1, _) if waits_for_all => PRIMARY_ALL.name,
         (1, _) if waits_for > 0 => PRIMARY_SOME.name,
-        (1, _) => PRIMARY.name,
+        (1, _) if nodes.iter().all(Node::has_witnesses) => PRIMARY.name,
+        (1, _) => ONE_ADDRESS.name,
         (3, 0) => THREE.name,
         (3, _) if waits_for_all => THREE_PRIMARIES_ALL.name,
         (3, _) => THREE_PRIMARIES.name,
@@ -88,7 +97,13 @@ fn risks(nodes: &[Node], settings: &Settings) -> Vec<(&'static str, String)> {
     let mut risks = Vec::new();
     let servers = || nodes.iter().flat_map(Node::shards);
     let most_replicas = servers().map(replicas).max().unwrap_or(0);
-    if most_replicas > settings.replicas {
+    if settings.restart_guard.is_some() {
+        // A new primary is waited for, but only witnesses tell a client to leave the old one.
+        if nodes.iter().any(|node| !node.has_witnesses() && replicas(node) > settings.replicas) {
+            let remedy = "use a URL of Sentinel or Cluster, or stop a primary before its replica is promoted";
+            risks.push(("planned failover", remedy.to_owned()));
+        }
+    } else if most_replicas > settings.replicas {
         let remedy = if servers().all(|node| replicas(node) == most_replicas) {
             format!("let all clients wait for all replicas: `Builder::replicas({most_replicas})`")
         } else {
@@ -108,7 +123,7 @@ fn risks(nodes: &[Node], settings: &Settings) -> Vec<(&'static str, String)> {
 
     // Replicas do not help if their primary restarts before a failover: they copy what it has left.
     if settings.restart_guard.is_none() {
-        let guard = "enable the restart guard in all clients: `Builder::restart_guard(true)`";
+        let guard = "keep the restart guard on in all clients";
         if servers().any(|node| node.info.persistence != Some(Persistence::All)) {
             risks.extend(["crash", "power loss"].map(|fault| (fault, guard.to_owned())));
         } else if servers().any(|node| node.info.suspends_fsync) {
@@ -116,7 +131,7 @@ fn risks(nodes: &[Node], settings: &Settings) -> Vec<(&'static str, String)> {
         }
     }
     let slew = "let the time service slew the servers' clocks, never step them";
-    risks.push(("clock step", slew.to_owned()));
+    risks.push((CLOCK_STEP, slew.to_owned()));
     risks
 }
 
@@ -165,6 +180,7 @@ mod tests {
             (EVERYSEC, 1, Persistence::Most, 0, 0),
             (ALWAYS, 1, Persistence::All, 0, 0),
             (PRIMARY, 1, Persistence::All, 2, 0),
+            (ONE_ADDRESS, 1, Persistence::All, 2, 0),
             (PRIMARY_SOME, 1, Persistence::All, 2, 1),
             (PRIMARY_ALL, 1, Persistence::All, 2, 2),
             (THREE, 3, Persistence::Few, 0, 0),
@@ -172,7 +188,8 @@ mod tests {
             (THREE_PRIMARIES_ALL, 3, Persistence::All, 2, 2),
             (FIVE, 5, Persistence::Few, 0, 0),
         ] {
-            let mut node = Node::default();
+            let url = if row.has_witnesses { "redis+sentinel://h/main" } else { "redis://h" };
+            let mut node = Node { url: url.to_owned(), ..Node::default() };
             node.info.persistence = Some(persistence);
             node.info.role = Some(Role::Primary { replicas });
             let clock = Some(Offset::default());
@@ -190,8 +207,12 @@ mod tests {
                 let found = Deployment::new(&vec![node.clone(); count], &settings).unwrap();
                 let faults = row.faults.iter().filter(|(_, survives)| !survives.is_safe(guard));
                 let mut faults: Vec<_> = faults.map(|(fault, _)| fault.name()).collect();
-                // `doctor` has one name for all failovers, and these clocks agree.
-                faults.retain(|name| *name != "planned failover" && !name.ends_with("ahead"));
+                // Without the guard, `doctor` has one name for all failovers. These clocks agree, and no server evicts.
+                faults.retain(|name| {
+                    (guard || *name != "planned failover")
+                        && !name.ends_with("ahead")
+                        && *name != "eviction"
+                });
                 assert_eq!((found.topology, found.unsafe_after), (row.name, faults));
             }
         }

@@ -6,6 +6,7 @@ mod deployment;
 mod members;
 mod probe;
 mod server_info;
+mod tenure;
 mod trial;
 
 use std::collections::BTreeSet;
@@ -15,6 +16,7 @@ use std::time::Duration;
 
 use leasehold::conformance::Locator;
 use leasehold::{Builder, ConnectError, Endpoint};
+use leasehold_protocol::tenure::DEFAULT_TTL;
 use leasehold_protocol::{Drift, Settings as ClientSettings, Span};
 use serde::Serialize;
 
@@ -53,15 +55,15 @@ pub(crate) struct DoctorArgs {
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = positive_duration)]
     #[arg(help_heading = "How your clients lock")]
     ttl: Duration,
-    /// The longest TTL that any client uses; the restart guard ignores servers that started within
-    /// this time
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = positive_duration)]
+    /// The longest TTL that any client uses; the restart guard waits for this time [default: 30s with 3 or more
+    /// servers; else --ttl, but at least 10s]
+    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     #[arg(help_heading = "How your clients lock")]
-    max_ttl: Duration,
-    /// Clients use the restart guard; the default with 3 or more servers
+    max_ttl: Option<Duration>,
+    /// With 1 or 2 servers, too, let --max-ttl default to 30s and refuse a longer --ttl
     #[arg(long, conflicts_with = "no_restart_guard", help_heading = "How your clients lock")]
     restart_guard: bool,
-    /// Clients do not use the restart guard; the default with 1 or 2 servers
+    /// Clients have turned the restart guard off
     #[arg(long, help_heading = "How your clients lock")]
     no_restart_guard: bool,
     /// How many replicas the clients wait for (`Builder::replicas`)
@@ -112,13 +114,21 @@ pub(crate) fn run(args: &DoctorArgs) -> Result<ExitStatus, Failure> {
     let builder = args.builder(&endpoints, &settings)?;
     let nodes = args.probe(&endpoints, &builder, &settings)?;
     let mut findings = checks::check(&nodes, &settings);
-    let lock = Trial::run(builder, &nodes, &findings, &settings);
+    let lock = Trial::run(builder.clone(), &nodes, &findings, &settings);
+    let mut leases_can_start_in_s = checks::leases_can_start_in_s(&nodes, &settings);
+    // While the servers are young, the guard would only repeat that.
+    if matches!(lock, Trial::Passed)
+        && leases_can_start_in_s == Some(0)
+        && let Some((finding, wait_s)) = tenure::check(builder, &nodes, &settings)
+    {
+        findings.push(finding);
+        leases_can_start_in_s = Some(wait_s);
+    }
     findings.extend(checks::missing_replicas(&nodes, &settings, matches!(lock, Trial::Passed)));
     findings.extend(lock.finding(&nodes, &args.trial_name(), args.prefix.is_some()));
     findings.sort_by_key(|finding| finding.level);
     let fencing_works = lock.fencing_works(&nodes);
     let suitable = findings.iter().all(|finding| finding.level != Level::Error);
-    let leases_can_start_in_s = checks::leases_can_start_in_s(&nodes, &settings);
     // What follows from a failure is of interest only once the locks work.
     let deployment = Deployment::new(&nodes, &settings).filter(|_| suitable);
     let diagnosis = Diagnosis {
@@ -193,13 +203,18 @@ impl DoctorArgs {
 
     fn settings(&self) -> Result<Settings, Failure> {
         let refuse = |message: String| Err(Failure::Argument(message));
-        let (ttl, max_ttl, count) = (self.ttl, self.max_ttl, self.nodes.len());
+        let (ttl, count) = (self.ttl, self.nodes.len());
         if count > MAX_NODES {
             return refuse(format!(
                 "--node is given {count} times: a lock has at most {MAX_NODES} nodes; use 3 or 5"
             ));
         }
-        let has_guard = self.restart_guard || !self.no_restart_guard && count >= 3;
+        let has_guard = !self.no_restart_guard;
+        let max_ttl = if self.restart_guard || count >= 3 {
+            self.max_ttl.unwrap_or(Duration::from_secs(30))
+        } else {
+            self.max_ttl.unwrap_or(Duration::from_micros(DEFAULT_TTL.unsigned_abs())).max(ttl)
+        };
         if has_guard && ttl > max_ttl {
             return refuse(format!(
                 "--ttl {ttl:?} exceeds --max-ttl {max_ttl:?}, the longest TTL that any client may \
@@ -275,6 +290,8 @@ fn report(diagnosis: &Diagnosis) -> Report<&Diagnosis> {
     }
     report.text(if diagnosis.suitable && !matches!(diagnosis.lock, Trial::Passed) {
         coloured(Level::Warning, "No error in the settings, but NO LOCK WAS TRIED.")
+    } else if diagnosis.deployment.as_ref().is_some_and(Deployment::has_avoidable_risk) {
+        coloured(Level::Warning, "Locks work, but can have TWO HOLDERS.")
     } else if diagnosis.suitable {
         coloured(Level::Ok, "Suitable for locks.")
     } else {

@@ -72,6 +72,11 @@ pub(super) struct Node {
 }
 
 impl Node {
+    /// Whether Sentinels, or the primaries of a cluster, tell clients which server is the primary.
+    pub(super) fn has_witnesses(&self) -> bool {
+        self.url.contains("+sentinel://") || self.url.contains("+cluster://")
+    }
+
     /// The servers that store locks: one, except in a cluster.
     pub(super) fn shards(&self) -> impl Iterator<Item = &Node> + Clone {
         [self].into_iter().chain(&self.other_shards)

@@ -12,7 +12,7 @@ use rustix::process::Pid;
 use signal_hook::low_level::signal_name;
 
 use super::nesting::VARIABLE;
-use crate::servers::connection::with_shell_remedy;
+use crate::servers::connection::{with_option_names, with_shell_remedy};
 
 /// Why the command did not run, or was stopped.
 #[derive(Debug)]
@@ -99,7 +99,7 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Failure::Connect(error) => f.write_str(&with_shell_remedy(error)),
-            Failure::Acquire(error) => error.fmt(f),
+            Failure::Acquire(error) => f.write_str(&with_option_names(&error.to_string())),
             Failure::Interrupted(signal) => {
                 write!(f, "ended by signal {signal} while waiting for the lock")
             }

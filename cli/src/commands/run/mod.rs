@@ -28,7 +28,7 @@ use supervisor::{Supervisor, time_until_kill};
 
 use crate::duration::{parse_duration, positive_duration};
 use crate::progress::now;
-use crate::servers::connection::{ConnectionArgs, with_shell_remedy};
+use crate::servers::connection::{ConnectionArgs, with_option_names, with_shell_remedy};
 use crate::servers::{endpoints, parse_key};
 
 /// `run` does not say why it waits, for the lock or for leftovers, if the wait is shorter than this.
@@ -98,18 +98,20 @@ pub(crate) struct RunArgs {
     /// all clients must use the same [default: leasehold:]
     #[arg(long, value_name = "PREFIX", help_heading = "Fencing tokens")]
     internal_prefix: Option<String>,
-    /// The longest TTL that any client uses. With three or more servers, the restart guard ignores
-    /// servers that have been up for less than this time
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
+    /// The longest TTL that any client uses. After a restart, a failover or an eviction, a server grants
+    /// no lock for this time [default: 30s with three or more servers; else --ttl, but at least 10s]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     #[arg(help_heading = "Servers that fail or restart")]
-    max_ttl: Duration,
-    /// Use the restart guard with one or two servers, too; all clients must do the same
+    max_ttl: Option<Duration>,
+    /// With one or two servers, too, let --max-ttl default to 30s and refuse a longer --ttl
     #[arg(long, help_heading = "Servers that fail or restart")]
     restart_guard: bool,
-    /// Count servers that have just restarted, which is only safe in tests
-    #[arg(long, hide = true, conflicts_with = "restart_guard")]
-    #[arg(help_heading = "Servers that fail or restart")]
+    /// Use a server at once after a restart, a failover or an eviction. The lock can then have TWO holders
+    #[arg(long, conflicts_with = "restart_guard", help_heading = "Servers that fail or restart")]
     no_restart_guard: bool,
+    /// Use a server that keeps evicting keys, such as a full cache. The lock can then have TWO holders
+    #[arg(long, help_heading = "Servers that fail or restart")]
+    allow_eviction: bool,
     /// No lock has been held on these servers yet, so the first one need not wait
     #[arg(long, help_heading = "Servers that fail or restart")]
     fresh_servers: bool,
@@ -152,9 +154,14 @@ impl RunArgs {
 
     fn builder(&self, nodes: &[Endpoint]) -> Result<Builder, Failure> {
         let builder = self.connection.builder(nodes).map_err(Failure::Argument)?;
-        let builder =
-            builder.ttl(self.ttl).max_ttl(self.max_ttl).ordered_commands(self.ordered_commands);
-        let mut builder = builder.replicas(self.replicas).fresh_servers(self.fresh_servers);
+        let builder = builder.ttl(self.ttl).ordered_commands(self.ordered_commands);
+        let mut builder = builder.replicas(self.replicas).allow_eviction(self.allow_eviction);
+        if self.fresh_servers {
+            builder = builder.fresh_servers(true);
+        }
+        if let Some(max_ttl) = self.max_ttl {
+            builder = builder.max_ttl(max_ttl);
+        }
         if let Some(prefix) = &self.internal_prefix {
             builder = builder.internal_prefix(prefix);
         }
@@ -301,7 +308,11 @@ async fn acquire(
 async fn explain_wait(client: &Client, mut events: Events, key: &str, started: Instant) {
     while let Some(event) = events.next().await {
         let Event::Denied { votes, .. } = event else { continue };
-        let hint = if votes.guarded_for().is_some() {
+        let denial = with_option_names(&votes.to_string());
+        // After an eviction, the denial names its own remedy.
+        let hint = if denial.contains("--allow-eviction") {
+            String::new()
+        } else if votes.guarded_for().is_some() {
             "; if the servers are new, use --fresh-servers; if this happens on every start, permit \
              INFO with `ACL SETUSER <user> +info`"
                 .to_owned()
@@ -314,7 +325,7 @@ async fn explain_wait(client: &Client, mut events: Events, key: &str, started: I
         } else {
             String::new()
         };
-        return print_error(format_args!("waiting: {votes}{hint}"));
+        return print_error(format_args!("waiting: {denial}{hint}"));
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod leases;
 mod proof_of_code;
+mod proof_of_tenure_rules;
 mod proof_of_theorems;
 mod properties;
 

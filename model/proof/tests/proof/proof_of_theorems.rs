@@ -8,7 +8,7 @@ use leasehold_proof::exclusion::is_valid;
 use leasehold_proof::logic::Smt;
 use leasehold_proof::release_order::State;
 use leasehold_proof::solver::{Answer, Condition, Run};
-use leasehold_proof::{exclusion, fencing, release_order, rivals, timing};
+use leasehold_proof::{exclusion, fencing, release_order, rivals, tenure, timing};
 
 use crate::report;
 
@@ -111,6 +111,12 @@ fn proof_that_the_obligations_of_each_client_imply_exclusion() {
     check_premises("Any number of clients", &rivals::PREMISES, find);
 }
 
+#[test]
+fn proof_of_tenure() {
+    check("Tenure", &tenure::prove(ALL).unwrap());
+    check_premises("Tenure", &tenure::PREMISES, |without| refuted(tenure::prove(without)?));
+}
+
 /// The clauses that do not hold.
 fn refuted(conditions: Vec<Condition>) -> Result<Option<Run>, Error> {
     let refuted = conditions.iter().filter(|condition| condition.answer == Answer::Refuted);
@@ -135,7 +141,7 @@ fn proof_needs_every_clause_of_the_contract() {
 fn proof_md_lists_every_premise() {
     let document = include_str!("../../../../docs/internals/proof.md");
     let premises = release_order::PREMISES.into_iter().chain(exclusion::PREMISES);
-    for premise in premises.chain(fencing::PREMISES) {
+    for premise in premises.chain(fencing::PREMISES).chain(tenure::PREMISES) {
         assert!(document.contains(&format!("| {premise} |")), "{premise}");
     }
 }

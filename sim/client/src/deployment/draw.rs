@@ -4,8 +4,9 @@ use leasehold::testing::rng::Rng;
 use strum::VariantArray;
 
 use super::sentinel::CONVERSION_MS;
+use super::witnesses::TERM_MS;
 use super::{Deployment, Topology, hash_tag};
-use crate::fault::{Fault, FaultKind};
+use crate::fault::{Fault, FaultKind, TENURE_MS};
 use crate::plan::{ClientPlan, Plan, Request, draw_repair, longest_delay_ms};
 
 /// When the last fault begins. Runs are short, because clients ask each Sentinel all the time.
@@ -17,7 +18,8 @@ impl Plan {
         let ttl_ms = rng.log_between(1_000, 10_000);
         // With `WAIT` and `ASK`, an attempt takes several round trips.
         let delay_ms = rng.log_between(1, longest_delay_ms(ttl_ms) / 3);
-        let deployment = Deployment::draw(ttl_ms, delay_ms, rng);
+        let restart_guard = seed % 4 != 3;
+        let deployment = Deployment { restart_guard, ..Deployment::draw(ttl_ms, delay_ms, rng) };
         let keys = rng.log_between(1, 6) as u8;
         let mut plan = Plan {
             seed,
@@ -28,6 +30,7 @@ impl Plan {
             wake_up: rng.percent(30),
             repair: draw_repair(seed, rng),
             mutant: None,
+            tenure_mutant: None,
             episode: None,
             feature: None,
             deployment: Some(deployment.clone()),
@@ -78,6 +81,9 @@ impl Plan {
             failover.lasts_ms =
                 if deployment.is_cluster() { 0 } else { CONVERSION_MS + rng.between(0, 1_000) };
         }
+        if deployment.restart_guard && kind == FaultKind::PlannedFailover && rng.percent(50) {
+            self.draw_partition(deployment, &mut failover, keys, rng);
+        }
         self.faults.push(failover);
         let at_ms = failover.at_ms;
         if rng.percent(40) {
@@ -100,6 +106,60 @@ impl Plan {
         let key = rng.between(0, u64::from(keys) - 1) as u8;
         self.draw_contention(key, at_ms.saturating_sub(1_000), at_ms + 1_000, rng);
         self.draw_contention(key, at_ms, at_ms + 6_000, rng);
+    }
+
+    /// Leaves one client with the old primary and a minority of the Sentinels, for longer than the new primary waits.
+    fn draw_partition(
+        &mut self,
+        deployment: &Deployment,
+        failover: &mut Fault,
+        keys: u8,
+        rng: &mut Rng,
+    ) {
+        if deployment.is_cluster() {
+            return;
+        }
+        failover.lasts_ms += rng.between(0, 2 * TENURE_MS);
+        let client = rng.between(0, self.clients.len() as u64 - 1) as usize;
+        // The Sentinels hear of a promotion within three seconds.
+        let at_ms = (failover.at_ms + 3_000).saturating_sub(rng.between(0, 6_000));
+        let lasts_ms = failover.lasts_ms + 3_000;
+        let partition = Fault {
+            kind: FaultKind::Partition,
+            client: Some(client),
+            at_ms,
+            lasts_ms,
+            ..*failover
+        };
+        let sentinels = deployment.sentinels();
+        let cut_off = sentinels.clone().skip((sentinels.len() - 1) / 2).chain([failover.node]);
+        self.faults.extend(cut_off.map(|node| Fault { node, ..partition }));
+        if rng.percent(50) {
+            // A slow request is under way when the client's confirmation ends.
+            let (at_ms, node) = (at_ms + TERM_MS - 400, deployment.members(0).start);
+            self.faults.push(Fault {
+                kind: FaultKind::Delay,
+                node,
+                at_ms,
+                lasts_ms: 400,
+                ..*failover
+            });
+            for key in keys..keys + 4 {
+                let at_ms = at_ms + rng.between(0, 400);
+                self.clients[client].requests.push(Request {
+                    at_ms,
+                    keys: vec![key],
+                    ..Request::default()
+                });
+            }
+        }
+        let keys = vec![rng.between(0, u64::from(keys) - 1) as u8];
+        for (number, plan) in self.clients.iter_mut().enumerate() {
+            let at_ms = if number == client { at_ms.saturating_sub(500) } else { failover.at_ms };
+            let (keys, wait_ms) = (keys.clone(), Some(lasts_ms));
+            let hold_ms = if number == client { lasts_ms } else { 1_000 };
+            plan.requests.push(Request { at_ms, keys, wait_ms, hold_ms, ..Request::default() });
+        }
     }
 
     fn draw_slot_move(&mut self, deployment: &Deployment, keys: u8, rng: &mut Rng) {
@@ -137,6 +197,7 @@ impl Deployment {
             topology,
             replicas,
             awaited: rng.pick(&[0, 0, replicas.min(1), replicas]),
+            restart_guard: false,
             lag_ms: rng.between(0, delay_ms),
             down_after_ms: rng.log_between(100, 3_000),
             clocks_ahead_ms: Vec::new(),

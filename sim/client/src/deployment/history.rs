@@ -4,6 +4,7 @@
 //! history shows that cause for this very lease. That a failover took place is never enough.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use leasehold::testing::Write;
 use leasehold::testing::server::StoredValue;
@@ -87,6 +88,8 @@ impl Failover {
 pub(crate) struct Announcement {
     pub(super) sentinel: usize,
     pub(super) at_ms: u64,
+    /// Whether it also monitors that server from now on. The leader of the failover does so later.
+    pub(super) has_switched: bool,
     /// Whether the notification was lost.
     pub(super) is_lost: bool,
 }
@@ -148,6 +151,10 @@ impl History {
         self.failovers.len()
     }
 
+    pub(super) fn last_promotion_ms(&self) -> Option<u64> {
+        self.failovers.last().map(|failover| failover.at_ms)
+    }
+
     pub(super) fn announced(&mut self, announcement: Announcement) {
         if let Some(failover) = self.failovers.last_mut() {
             failover.announcements.push(announcement);
@@ -186,6 +193,34 @@ impl History {
     /// The value of the last lease that a server has granted to a host.
     pub(crate) fn last_value(&self, host: u64, key: &str) -> Option<Vec<u8>> {
         self.last_leases.get(&(host, key.into())).map(|(_, value)| value.clone())
+    }
+
+    /// Where and when the last lease of a host on `key` was written, oldest first.
+    pub(super) fn writes_of(&self, host: u64, key: &str) -> Vec<(usize, u64)> {
+        let writes = self.last_value(host, key).and_then(|value| self.writes.get(&value));
+        writes.into_iter().flatten().map(|stored| (stored.server, stored.at_ms)).collect()
+    }
+
+    /// Since when a Sentinel had been naming `server`, if it did so at some moment in `time`. The first primary has
+    /// been named for ever.
+    pub(super) fn named_since(
+        &self,
+        sentinel: usize,
+        server: usize,
+        time: &RangeInclusive<i64>,
+    ) -> Option<i64> {
+        let mut since = (server == 0).then_some(i64::MIN);
+        for failover in &self.failovers {
+            for it in failover.announcements.iter().filter(|it| it.sentinel == sentinel) {
+                let at_ms = it.at_ms as i64;
+                if failover.new == server && at_ms <= *time.end() {
+                    since = since.or(Some(at_ms));
+                } else if failover.new != server && it.has_switched && at_ms < *time.start() {
+                    since = None;
+                }
+            }
+        }
+        since
     }
 
     fn stores(&self, grant: &Grant) -> impl Iterator<Item = &Stored> + Clone {
@@ -249,11 +284,15 @@ impl History {
         let is_early = early_ms > 0 && excess_ms <= early_ms;
         let cause = loss.or(is_early.then_some(Cause::ClockAhead))?;
 
+        if deployment.restart_guard {
+            // The new primary grants nothing while the belief lasts.
+            return Some(cause);
+        }
         // A client of Sentinels must confirm its leases as soon as it can know of the failover.
         let failover = self.failovers.last()?;
         let connected_ms = *self.connected_ms.get(&grant.client)?;
         let mut is_overdue = false;
-        for &Announcement { sentinel, at_ms, is_lost } in &failover.announcements {
+        for &Announcement { sentinel, at_ms, is_lost, .. } in &failover.announcements {
             let window_ms = confirmation_ms(plan, deployment, is_lost);
             if now_ms > at_ms.max(connected_ms) + window_ms {
                 is_overdue = true;

@@ -7,6 +7,7 @@ mod draw;
 pub(crate) mod history;
 pub(crate) mod operator;
 mod sentinel;
+mod witnesses;
 
 use std::ops::Range;
 
@@ -16,7 +17,7 @@ use crate::fault::{Fault, FaultKind};
 use crate::plan::{Plan, is_default};
 
 /// The servers behind one URL. They are numbered shard by shard, each primary before its replicas;
-/// Sentinels come last. Clients use no restart guard, as by default.
+/// Sentinels come last.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Deployment {
@@ -28,6 +29,9 @@ pub struct Deployment {
     /// How many of them the clients wait for.
     #[serde(default, skip_serializing_if = "is_default")]
     pub awaited: u8,
+    /// Whether the clients keep the restart guard, as by default. Then nothing excuses two holders.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub restart_guard: bool,
     /// How long a write takes to reach a replica without faults.
     #[serde(default, skip_serializing_if = "is_default")]
     pub lag_ms: u64,

@@ -11,7 +11,7 @@ use tokio::time::{sleep, sleep_until};
 use super::history::{Announcement, Failover, confirmation_ms};
 use super::sentinel::{self, Step};
 use super::{Deployment, hash_tag};
-use crate::fault::{Fault, FaultKind};
+use crate::fault::{Fault, FaultKind, TENURE_MS};
 use crate::monitor::Monitor;
 
 pub(crate) fn set_up(deployment: &Deployment, nodes: &Nodes) {
@@ -25,7 +25,9 @@ pub(crate) fn set_up(deployment: &Deployment, nodes: &Nodes) {
     if deployment.is_cluster() {
         nodes.form_cluster();
     }
-    deployment.sentinels().for_each(|sentinel| sentinel::configure(nodes, sentinel, 0, 0, 0));
+    deployment
+        .sentinels()
+        .for_each(|sentinel| sentinel::configure((nodes, deployment), sentinel, 0, 0, 0));
     // From now on, they are kept.
     nodes.take_writes();
 }
@@ -165,7 +167,7 @@ impl Operator {
             Step::Promoted(sentinel) | Step::Switched(sentinel) => {
                 let has_switched = matches!(step, Step::Switched(_));
                 sentinel::configure(
-                    nodes,
+                    (nodes, &self.deployment),
                     sentinel,
                     new,
                     if has_switched { new } else { old },
@@ -182,7 +184,12 @@ impl Operator {
                 }
                 let fate = if is_lost { "lost" } else { "published" };
                 self.tell(sentinel, || format!("names node {new} as primary; {channel} is {fate}"));
-                self.monitor.history().announced(Announcement { sentinel, at_ms, is_lost });
+                self.monitor.history().announced(Announcement {
+                    sentinel,
+                    at_ms,
+                    has_switched,
+                    is_lost,
+                });
                 let monitor = self.monitor.clone();
                 let due_ms = at_ms + confirmation_ms(monitor.plan(), &self.deployment, is_lost);
                 tokio::spawn(async move {
@@ -215,6 +222,13 @@ impl Operator {
         let shard = deployment.shard_of(fault.node);
         let is_owner = shard == deployment.shard_of(owner);
         let importer = self.primary((shard + usize::from(is_owner)) % deployment.shards());
+        // It is a premise of the restart guard that no slot leaves a shard during its wait.
+        let promoted_ms = monitor.history().last_promotion_ms();
+        if deployment.restart_guard
+            && promoted_ms.is_some_and(|at| monitor.now_ms() < at + TENURE_MS)
+        {
+            return Err("a new primary may still lack locks");
+        }
         monitor.fault_begins(fault);
         nodes.open_slot(&name, importer);
         self.tell(importer, || format!("imports the slot of {name} from node {owner}"));

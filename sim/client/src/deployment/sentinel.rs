@@ -2,6 +2,7 @@
 
 use leasehold::testing::Nodes;
 use leasehold::testing::rng::Rng;
+use leasehold::testing::server::Monitored;
 
 use super::Deployment;
 
@@ -53,22 +54,21 @@ pub(super) fn steps(
     steps
 }
 
-/// Lets a Sentinel name `primary`. `SENTINEL MASTER` shows `monitored`, which at the leader is the old
-/// primary until `+switch-master`, although the epoch is already the new one.
+/// Lets a Sentinel name `primary`. `SENTINEL MASTER` shows `monitored`.
 pub(super) fn configure(
-    nodes: &Nodes,
+    (nodes, deployment): (&Nodes, &Deployment),
     sentinel: usize,
     primary: usize,
     monitored: usize,
     epoch: usize,
 ) {
-    let address = array(&[&format!("node-{primary}"), "6379"]);
-    let host = format!("node-{monitored}");
-    let state = array(&["ip", &host, "port", "6379", "config-epoch", &epoch.to_string()]);
-    nodes.server(sentinel, |server, _| {
-        server.answer(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", PRIMARY_NAME], Some(&address));
-        server.answer(&["SENTINEL", "MASTER", PRIMARY_NAME], Some(&state));
-    });
+    let monitored = Monitored {
+        announced: format!("node-{primary}"),
+        host: format!("node-{monitored}"),
+        epoch,
+        other_sentinels: deployment.sentinels().len() - 1,
+    };
+    nodes.server(sentinel, |server, now| server.monitor(now, monitored));
 }
 
 /// The channel and the message with which a Sentinel reports a failover.
@@ -79,9 +79,4 @@ pub(super) fn notification(has_switched: bool, old: usize, new: usize) -> (&'sta
     } else {
         ("+promoted-slave", format!("slave node-{new}:6379 node-{new} 6379 @ {old}"))
     }
-}
-
-fn array(texts: &[&str]) -> String {
-    let items = texts.iter().map(|text| format!("${}\r\n{text}\r\n", text.len()));
-    format!("*{}\r\n{}", texts.len(), String::from_iter(items))
 }

@@ -96,6 +96,9 @@ impl Episode {
             }
             // Clients of independent nodes use the restart guard, which makes a lost key harmless.
             Episode::LossyRestart if plan.deployment.is_none() => Some("a `deployment`"),
+            Episode::LossyFailover | Episode::LossyRestart if plan.is_guarded_deployment() => {
+                Some("a `deployment` without `restart_guard`")
+            }
             Episode::Race
             | Episode::BareMajority
             | Episode::CutOffAdopter
@@ -121,6 +124,11 @@ fn unmet_premise_of_all(plan: &Plan) -> Option<&'static str> {
     // After these, the restart guard may ignore a node whenever a client reconnects.
     if has_fault(FaultKind::Restricted) || has_fault(FaultKind::Jump) {
         Some("a plan without the faults `restricted` and `jump`")
+    } else if plan.is_guarded_deployment()
+        && plan.faults.iter().any(|it| it.kind.promotes() || it.kind == FaultKind::Crash)
+    {
+        // Their long leases would have to wait for as long.
+        Some("a `deployment` without `restart_guard`, or without crashes and failovers")
     } else if clocks_ahead_ms.any(|&ms| ms > CLOCKS_APART_MAX_MS) {
         Some("`clocks_ahead_ms` of at most 10000")
     } else if plan.clients.iter().all(|client| client.end.is_some()) {

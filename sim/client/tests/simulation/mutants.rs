@@ -1,7 +1,9 @@
-//! Mutants of the state machine in the complete client.
+//! Mutants of the state machine and of the rule of tenure in the complete client.
 
-use leasehold_client_sim::{Options, Plan, ViolationKind, replay, shrink, simulate};
-use leasehold_protocol::Mutant;
+use leasehold_client_sim::{
+    FaultKind, Options, Plan, Topology, ViolationKind, replay, shrink, simulate,
+};
+use leasehold_protocol::{Mutant, tenure};
 
 /// No seed can show these: its nodes are odd in number, its connections keep their order, and its timers count in
 /// milliseconds, while this loss is told one microsecond late.
@@ -22,6 +24,31 @@ fn seeds_find_the_mutants_of_the_state_machine() {
     let mutants = Mutant::all().filter(|it| !it.is_of_script() && !NOT_REACHED.contains(it));
     let missed = Vec::from_iter(mutants.filter(|mutant| first_failure(*mutant).is_none()));
     assert_eq!(missed, []);
+}
+
+#[test]
+#[ignore = "slow"]
+fn seeds_find_the_weaker_rules_of_tenure() {
+    let may_split_sentinels = |plan: &Plan| {
+        plan.faults.iter().any(|fault| fault.kind == FaultKind::Partition)
+            && plan
+                .deployment
+                .as_ref()
+                .is_some_and(|it| it.restart_guard && matches!(it.topology, Topology::Sentinels(_)))
+    };
+    for mutant in tenure::mutants::Mutant::ALL {
+        let fails = |plan: &Plan| {
+            let outcome = simulate(&Plan { tenure_mutant: Some(mutant), ..plan.clone() });
+            outcome
+                .violations
+                .iter()
+                .any(|it| matches!(it.kind, ViolationKind::Overlap | ViolationKind::Unguarded))
+        };
+        let plan = (0..2_000).map(Plan::from_seed).filter(may_split_sentinels).find(fails);
+        let plan = plan.unwrap_or_else(|| panic!("no seed finds {mutant:?}"));
+        // The seed is no failure without the mutant.
+        assert_eq!(simulate(&plan).violations, [], "{mutant:?}, seed {}", plan.seed);
+    }
 }
 
 #[test]

@@ -136,7 +136,9 @@ impl Stage<'_> {
             host.separate(sentinels.start);
         }
         let url = deployment.url().replacen("://", "://unknown-host,", 1);
-        let client = self.connected(Builder::default().nodes(host.endpoint(&url))).await?;
+        // With the restart guard, it would need most of these Sentinels.
+        let builder = Builder::default().nodes(host.endpoint(&url)).restart_guard(false);
+        let client = self.connected(builder).await?;
         self.release(self.acquire(self.clients.len(), client.lock(&self.name())).await?).await
     }
 
