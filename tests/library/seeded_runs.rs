@@ -66,14 +66,14 @@ fn assert_same_runs(coverage: &Coverage, expected: [u64; 4], virtual_time: &str)
 #[ignore = "slow"]
 fn a_correct_test_with_data_passes_the_same_runs() {
     let coverage = transfers(Seeds::new(0..300), Transfer::Atomic);
-    assert_same_runs(&coverage, [300, 600, 52, 1_325], "4439.149 s");
+    assert_same_runs(&coverage, [300, 600, 52, 1_327], "4438.072 s");
 }
 
 #[test]
 #[ignore = "slow"]
 fn tasks_from_tokio_spawn_pass_the_same_runs() {
     let coverage = transfers(Seeds::new(0..300), Transfer::AtomicInTokioTask);
-    assert_same_runs(&coverage, [300, 600, 51, 1_015], "4143.167 s");
+    assert_same_runs(&coverage, [300, 600, 52, 1_016], "4142.775 s");
 }
 
 #[test]
@@ -121,14 +121,14 @@ fn count_visits(seeds: Seeds) -> Coverage {
 #[test]
 #[ignore = "slow"]
 fn processes_that_are_killed_pass_the_same_runs() {
-    assert_same_runs(&count_visits(Seeds::new(0..40)), [40, 108, 0, 192], "853.736 s");
+    assert_same_runs(&count_visits(Seeds::new(0..40)), [40, 108, 0, 192], "852.700 s");
 }
 
 #[test]
 #[ignore = "slow"]
 fn seeds_without_one_kind_of_fault_pass_the_same_runs() {
     let coverage = count_visits(Seeds::new(0..40).without(FaultKind::Kill));
-    assert_same_runs(&coverage, [40, 80, 0, 172], "537.367 s");
+    assert_same_runs(&coverage, [40, 80, 0, 172], "536.294 s");
 }
 
 /// Version 0.1.7 printed the first of its stored pins for this mistake.

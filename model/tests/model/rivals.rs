@@ -154,11 +154,13 @@ fn rivals_find_every_defect_of_the_restart_guard() {
     });
     let ignored_by_renewals = with_defective_guard(|world, step, scope| {
         let guards = world.guarded_until;
-        if step == Step::Tick(0) {
+        // A renewal creates a key only through the repair after its reply, which looks at the guard again.
+        let is_of_renewal = matches!(step, Step::Tick(0) | Step::Reply { .. });
+        if is_of_renewal {
             world.guarded_until = Default::default();
         }
         world.apply(scope, step);
-        if step == Step::Tick(0) {
+        if is_of_renewal {
             world.guarded_until = guards;
         }
     });
