@@ -132,7 +132,7 @@ pub enum Risk {
     /// It has replaced its data by that of another server.
     #[error("it has replaced its data by that of another server, and may have forgotten locks")]
     OtherData,
-    /// It has evicted keys, and locks may be among them.
+    /// The server has evicted keys, and locks may be among them.
     #[error(
         "it has evicted keys, so it grants no lock until those that it may have lost have expired; set \
          maxmemory-policy to noeviction, or accept the risk with allow_eviction"

@@ -136,7 +136,7 @@ impl SweepCell {
 fn check_tenure(scope: tenure::Scope, control: &Control<'_>) -> Found {
     let found = tenure::search(scope, control);
     Found {
-        // Up to a violation, their number depends on the threads.
+        // The number of states before a violation depends on the threads, so it is not reported.
         states: if found.has_two_holders { 0 } else { found.states },
         broken: if found.has_two_holders { vec![Property::WindowExclusion] } else { Vec::new() },
         counterexample: None,

@@ -51,7 +51,7 @@ pub struct Faults {
 pub struct Scope {
     /// Whether the clients apply the rule. Otherwise every answer counts.
     pub is_guarded: bool,
-    /// Whether they ask Sentinels, or the primaries of a cluster.
+    /// Whether the clients ask Sentinels, or the primaries of a cluster.
     pub has_witnesses: bool,
     /// Whether the lock has three nodes, so that a lease that the other two have granted may be renewed here.
     pub has_spare_node: bool,
@@ -88,7 +88,7 @@ struct Request {
     server: u8,
     is_renewal: bool,
     sent_at: Ticks,
-    /// Once it has succeeded: since when the server had been intact then.
+    /// Set once the command has succeeded, to the server's `intact_since` at that moment.
     succeeded: Option<Ticks>,
 }
 
@@ -141,7 +141,7 @@ struct TenureModel {
     halt: Arc<AtomicBool>,
 }
 
-/// The same moment one tick later.
+/// Moves a moment one tick into the past, because the present is always tick 0.
 fn aged(moment: Ticks) -> Ticks {
     moment.plus(-1).max(LONG_AGO)
 }

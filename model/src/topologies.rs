@@ -22,7 +22,7 @@ pub enum Fault {
     Crash(Data),
     /// Its machine loses power and starts again.
     PowerLoss(Data),
-    /// Its memory is full, and it deletes the lock.
+    /// The server's memory is full, and it evicts the lock's key.
     Eviction,
     /// A replica takes over. There are two, and the clients wait for this many (`WAIT`).
     Failover(u8),
@@ -200,7 +200,7 @@ pub const DURABLE: Topology = Topology {
         (Fault::Failover(2), Survives::Yes),
         (Fault::PlannedFailover(2), Survives::Yes),
         (Fault::ReplicaAhead(2), Survives::Yes),
-        // It is not known to show a promotion in `INFO`.
+        // We do not know whether MemoryDB shows a promotion in `INFO`, so the restart guard may miss one.
         (Fault::ReplicaFarAhead(2), Survives::No),
         EVICTION,
         CLOCK_STEP,

@@ -15,7 +15,7 @@ pub(crate) struct ClusterView {
     pub(crate) is_of_replica: bool,
     /// The primaries that own slots, sorted.
     primaries: Vec<String>,
-    /// Those of them that the cluster has declared dead. This server may have voted for a successor already.
+    /// The primaries that the cluster has declared dead. The replying server may already have voted for a successor.
     failed: Vec<String>,
 }
 

@@ -43,7 +43,7 @@ type News = (usize, Option<(ConnectionAddr, u64, Testimony)>);
 /// What one Sentinel has said as a witness.
 #[derive(Clone)]
 struct Testimony {
-    /// Its `MYID`, because two addresses may lead to one Sentinel. Its address if it does not tell.
+    /// The Sentinel's `MYID`, because two addresses may lead to one Sentinel. If it refuses that command, its address.
     id: String,
     /// The server that it names. During a failover, the leader names the old one here for longer than in its
     /// announcements.
@@ -61,7 +61,7 @@ pub(crate) struct Sentinels {
     pub(crate) announcements: Announcements<ConnectionAddr>,
     /// The address of each Sentinel in the URL, and its latest testimony.
     testimonies: Vec<(String, Option<Testimony>)>,
-    /// Those that have neither answered nor failed yet.
+    /// The numbers of the Sentinels that have neither answered nor failed yet.
     unheard: BTreeSet<usize>,
     /// The number of all Sentinels. It never shrinks, because one that has been reset knows of no others.
     witnesses: usize,
@@ -186,7 +186,7 @@ struct Watcher {
     news: mpsc::UnboundedSender<News>,
     doubt: watch::Receiver<()>,
     clock: Clock,
-    /// The latest one.
+    /// This Sentinel's latest testimony.
     testimony: Option<Testimony>,
     /// These two keep a warning from being repeated.
     is_failing: bool,

@@ -66,7 +66,7 @@ pub(crate) struct Standing {
     pub(crate) history: History<String>,
     /// See [`Process::intact_since`](crate::protocol::process::Process::intact_since).
     started_by: Micros,
-    /// The latest one, even if it has ended. `None` while the witnesses do not name this server.
+    /// The latest confirmation, even if it has ended. `None` while the witnesses do not name this server.
     confirmation: Option<Confirmation<Micros>>,
     /// The error with which the server has refused `CLUSTER NODES` to this user.
     pub(crate) view_refusal: Option<String>,

@@ -50,7 +50,7 @@ pub fn longest_ttl(ttl: Span, max_ttl: Option<Span>) -> Span {
 /// A witness has named the server. Moments are on the client's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Naming<I> {
-    /// It has named no other server from this moment until it answered.
+    /// The witness has named no other server from this moment until it answered.
     pub since: I,
     /// When the question was sent.
     pub asked_at: I,
@@ -59,7 +59,7 @@ pub struct Naming<I> {
 /// A majority of the witnesses has named the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Confirmation<I> {
-    /// Since when all of them have.
+    /// Since when every witness of that majority has named the server.
     pub since: I,
     /// From this moment on, it can no longer be relied on.
     pub until: I,
@@ -118,7 +118,7 @@ impl Rule {
         now: I,
     ) -> Option<Confirmation<I>> {
         let end = |naming: &Naming<I>| naming.asked_at.plus(self.lasts);
-        // Those that have named it for longest let it count first.
+        // The witnesses that have named the server for longest give it the earliest start.
         namings.sort_unstable_by_key(|naming| (end(naming) <= now, naming.since));
         let majority = namings.get(..=witnesses / 2)?;
         let since = majority.last()?.since;
@@ -185,7 +185,7 @@ mod tests {
             let then = (now - RULE.term) as usize;
             let named_then = witnesses.iter().filter(|(names, _)| names[then]).count();
             prop_assert!(!counts || named_then > all / 2);
-            // It also counts whenever the answers show that.
+            // Conversely, the server counts whenever a majority of the answers shows that it was named then.
             let shows_it = |it: &&Naming<Micros>| it.since.0 <= then as i64 && (then as i64) < it.asked_at.0;
             prop_assert_eq!(counts, namings.iter().filter(shows_it).count() > all / 2);
         }

@@ -268,7 +268,7 @@ impl Task {
 
     fn poll_nodes(&mut self, cx: &mut Context<'_>) {
         for at in 0..self.nodes.len() {
-            // Their rounds may have timed out, or the Sentinels may have answered.
+            // The rounds of held answers may have timed out, or the Sentinels may have answered.
             self.pass_held_answers(at);
             while let Poll::Ready(event) = self.nodes[at].poll(cx, self.now) {
                 self.now = self.clock.now();

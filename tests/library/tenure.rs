@@ -1,5 +1,5 @@
-//! With no option set, held locks outlast a restart, an eviction and a planned failover of real servers, and new ones
-//! wait no longer than they must. `./test.sh tenure:: --nocapture` prints the times.
+//! With no option set, held locks outlast a restart, an eviction and a planned failover of real servers.
+//! `./test.sh tenure:: --nocapture` prints how long new locks wait.
 
 use std::time::Duration;
 

@@ -17,9 +17,9 @@ use crate::solver::{self, Condition, Labels, Script, Step};
 record! {
     /// A command whose answer has counted, with the naming of one witness of the confirmation.
     pub struct Counted {
-        /// It is the `SET` of a new lock, or an adoption. Otherwise it is a renewal.
+        /// Whether the command is the `SET` of a new lock or an adoption, and not a renewal.
         is_grant: Bool,
-        /// When it was sent.
+        /// When the command was sent.
         sent_at: Num,
         /// When its answer counted.
         counted_at: Num,

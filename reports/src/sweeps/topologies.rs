@@ -167,7 +167,7 @@ fn add_fault(fault: Fault, settings: &mut Settings) {
             settings.replica_clock_ahead += 1;
         }
         Fault::ClockStep => faults.node_slips = 1,
-        // Only the model of tenure has it.
+        // Only the model of tenure has evictions.
         Fault::Eviction => {}
     }
 }

@@ -167,7 +167,7 @@ pub(crate) const RECONNECT_MS: u64 = 2_500;
 /// How long the restart guard ignores a new process or primary, or one whose age is unknown.
 pub(crate) const RESTART_GUARD_MS: u64 = 31_000;
 
-/// The same in a deployment, whose TTL is at most 10 s: one term, that TTL, and what rounding and drift add.
+/// How long the restart guard waits in a deployment: one term, the longest TTL of 10 s, and rounding and drift.
 pub(crate) const TENURE_MS: u64 = 13_500;
 
 impl Plan {

@@ -20,11 +20,11 @@ pub struct Epoch<P> {
 /// Why a server may lack keys that it has once stored, or that its predecessor has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// It has started, or its clock has jumped ahead.
+    /// The server has started, or its clock has jumped ahead.
     Restart,
-    /// It has taken over from another server.
+    /// The server has taken over from another one.
     Failover,
-    /// It has evicted keys.
+    /// The server has evicted keys.
     Eviction,
 }
 

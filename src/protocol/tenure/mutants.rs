@@ -12,9 +12,9 @@ use crate::instant::{Instant, Span};
 pub enum Mutant {
     /// A new primary grants locks as soon as it may renew them.
     GrantsAtOnce,
-    /// It waits for the longest TTL, but not for the term in which its predecessor may still renew.
+    /// A new primary waits for the longest TTL, but not for the term in which its predecessor may still renew.
     GrantsAfterTtlOnly,
-    /// It renews leases while its predecessor may still grant them.
+    /// A new primary renews leases while its predecessor may still grant them.
     RenewsAtOnce,
     /// The confirmation is looked at when a command is sent, and not when its answer arrives.
     ConfirmedWhenSent,

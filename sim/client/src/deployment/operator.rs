@@ -222,7 +222,7 @@ impl Operator {
         let shard = deployment.shard_of(fault.node);
         let is_owner = shard == deployment.shard_of(owner);
         let importer = self.primary((shard + usize::from(is_owner)) % deployment.shards());
-        // It is a premise of the restart guard that no slot leaves a shard during its wait.
+        // The restart guard assumes that no slot leaves a shard while clients wait for its new primary.
         let promoted_ms = monitor.history().last_promotion_ms();
         if deployment.restart_guard
             && promoted_ms.is_some_and(|at| monitor.now_ms() < at + TENURE_MS)

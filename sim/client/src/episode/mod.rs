@@ -127,7 +127,7 @@ fn unmet_premise_of_all(plan: &Plan) -> Option<&'static str> {
     } else if plan.is_guarded_deployment()
         && plan.faults.iter().any(|it| it.kind.promotes() || it.kind == FaultKind::Crash)
     {
-        // Their long leases would have to wait for as long.
+        // Episodes and features use leases of 30 s, which the guard would delay by that long after such a fault.
         Some("a `deployment` without `restart_guard`, or without crashes and failovers")
     } else if clocks_ahead_ms.any(|&ms| ms > CLOCKS_APART_MAX_MS) {
         Some("`clocks_ahead_ms` of at most 10000")

@@ -173,7 +173,7 @@ impl Job {
         if signal == Signal::KILL {
             // A search of many processes takes time, in which they would go on working.
             self.send_to(&[], signal);
-            // It would also never catch up with a process that keeps starting a successor and then exits.
+            // That search would also never catch up with a process that keeps starting a successor and then exits.
             if self.adopts_orphans && !self.has_other_children && self.guardian.is_none() {
                 tree::send(&tree::children(), signal);
             }
