@@ -13,6 +13,7 @@ use crate::connect_error::{BadUrl, ConnectError, SettingsError, UrlProblem};
 use crate::defect::Defect;
 use crate::endpoint::{AddressMap, CredentialsProvider, Discovery, Endpoint, IntoEndpoint};
 use crate::events::EventSender;
+use crate::fresh::FreshServers;
 use crate::label::{self, Label, LabelError};
 use crate::metrics;
 use crate::net::connection::Connection;
@@ -22,7 +23,7 @@ use crate::net::replicas::Replicas;
 use crate::net::standing::GuardSettings;
 use crate::options::{Options, Retry};
 use crate::prefix::Prefix;
-use crate::protocol::tenure::Rule;
+use crate::protocol::tenure::{MaxTtl, Rule};
 use crate::protocol::{Drift, Fencing};
 use crate::recording::ClientRecorder;
 use crate::report::Reporter;
@@ -34,9 +35,6 @@ use crate::token::Random;
 
 /// Opening a connection may always take this long, and so may its handshake.
 const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
-
-/// With the value 1, this variable stands for [`Builder::fresh_servers`].
-const FRESH_SERVERS: &str = "LEASEHOLD_FRESH_SERVERS";
 
 /// Settings of a [`Client`]. Only the nodes are required.
 #[derive(Clone)]
@@ -53,7 +51,7 @@ pub struct Builder {
     wake_up: bool,
     pub(crate) prefix: Prefix,
     label: Option<Result<Label, LabelError>>,
-    /// `None`: as [`FRESH_SERVERS`] says.
+    /// `None`: as the environment says.
     fresh_servers: Option<bool>,
     allow_eviction: bool,
     ordered_commands: bool,
@@ -441,13 +439,11 @@ impl Builder {
         let defect = environment.as_ref().map_or_else(Defect::default, |it| it.defect());
         #[cfg(not(feature = "testing"))]
         let defect = Defect::default();
-        let is_declared_fresh =
-            || !clock.is_simulated() && std::env::var_os(FRESH_SERVERS).is_some_and(|it| it == "1");
-        let fresh_until =
-            self.fresh_servers.unwrap_or_else(is_declared_fresh).then(|| startup.deadline());
-        let guard = (self.options.restart_guard != Some(false)).then(|| GuardSettings {
+        let fresh = FreshServers::new(self.fresh_servers, clock.is_simulated());
+        let connected_by = startup.deadline();
+        let guard = self.options.max_ttl(endpoints.len()).map(|max_ttl| GuardSettings {
             rule: Rule::new(false, self.options.drift),
-            max_ttl: defect.configure(&config).max_ttl().or(self.options.max_ttl.map(span_of)),
+            max_ttl: defect.configure(&config).max_ttl().map_or(max_ttl, MaxTtl::Limit),
             ttl: config.ttl(),
             allows_eviction: self.allow_eviction,
             defect,
@@ -474,6 +470,7 @@ impl Builder {
                 let name = endpoint.name().to_string();
                 let replicas = Replicas::new(replicas, replica_timeout);
                 let rule = Rule::new(!matches!(endpoint.discovery, Discovery::Address), drift);
+                let fresh_until = fresh.includes(&endpoint).then_some(connected_by);
                 let guard = (guard.map(|guard| GuardSettings { rule, ..guard }), fresh_until);
                 let connection = new_connection(endpoint).with_sentinels(&clock);
                 Node::new(name, connection, guard, (silence_timeout, ttl), replicas, clock.clone())

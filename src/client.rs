@@ -371,6 +371,15 @@ impl Client {
         KeyStatus::ask(&self.shared, key).await
     }
 
+    /// For `leasehold doctor`: names each connected server that its witnesses do not confirm now, with the reason.
+    /// `None` if the client has been shut down.
+    #[doc(hidden)]
+    pub async fn unconfirmed_servers(&self) -> Option<Vec<String>> {
+        let (reply, doubts) = oneshot::channel();
+        self.shared.send(Message::Doubts { reply });
+        doubts.await.ok()
+    }
+
     /// The number of requests and leases that the client's task has not finished. Counts only locks
     /// with the client's own settings.
     #[cfg(feature = "testing")]

@@ -135,7 +135,7 @@ pub enum Risk {
     /// The server has evicted keys, and locks may be among them.
     #[error(
         "it has evicted keys, so it grants no lock until those that it may have lost have expired; set \
-         maxmemory-policy to noeviction, or accept the risk with allow_eviction"
+         maxmemory-policy to noeviction, or accept the risk with Builder::allow_eviction"
     )]
     Evicted,
     /// It deletes locks when its memory is full. The client still uses it, since it may never

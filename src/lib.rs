@@ -57,6 +57,7 @@ mod defect;
 mod endpoint;
 mod error;
 mod events;
+mod fresh;
 mod guard;
 mod key;
 mod label;

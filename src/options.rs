@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::clock::{duration_of, span_of};
 use crate::connect_error::SettingsError;
+use crate::protocol::tenure::MaxTtl;
 use crate::protocol::{self, Config, ConfigError, Drift, Settings};
 
 /// How often a denied attempt to acquire a lock is repeated, and after which random delays.
@@ -52,9 +53,6 @@ impl From<Retry> for protocol::Retry {
 /// The longest TTL. A longer one is a mistake, such as a confused unit.
 pub(crate) const TTL_MAX: Duration = Duration::from_secs(24 * 3_600);
 
-/// The default of `max_ttl` with three or more nodes, or with `restart_guard(true)`.
-const MAX_TTL: Duration = Duration::from_secs(30);
-
 /// The settings of a lock. Unset ones are derived from the TTL.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Options {
@@ -93,6 +91,11 @@ impl Default for Options {
 }
 
 impl Options {
+    /// What the restart guard waits for on `nodes` nodes; `None` if it is off.
+    pub(crate) fn max_ttl(&self, nodes: usize) -> Option<MaxTtl> {
+        MaxTtl::of_options(nodes, self.restart_guard, self.max_ttl.map(span_of))
+    }
+
     /// Checks the settings and converts them, for a lock on `nodes` nodes.
     pub(crate) fn config(&self, nodes: usize) -> Result<Config, SettingsError> {
         const MS: i64 = 1_000;
@@ -110,10 +113,7 @@ impl Options {
             min_validity: span_of(self.min_validity),
             max_hold: self.max_hold.map(span_of),
             repair: self.repair,
-            max_ttl: self
-                .restart_guard
-                .unwrap_or(nodes >= 3)
-                .then(|| span_of(self.max_ttl.unwrap_or(MAX_TTL))),
+            max_ttl: self.max_ttl(nodes).and_then(MaxTtl::limit),
             ..defaults
         };
         let config = Config::new(settings).map_err(|rule| {

@@ -268,7 +268,7 @@ impl fmt::Display for Votes {
             }
             if self.guarded_after == Cause::Eviction {
                 f.write_str(
-                    "; set maxmemory-policy to noeviction, or accept the risk with allow_eviction",
+                    "; set maxmemory-policy to noeviction, or accept the risk with Builder::allow_eviction",
                 )?;
             }
         }
@@ -442,7 +442,10 @@ impl VotesBuilder<'_> {
             Vote::Taken
         } else if asked && !tally.failed.contains(at) && is_decided_early {
             Vote::NotNeeded
-        } else if let Some(why) = node.doubt(self.now).filter(|_| asked && has_answered) {
+        } else if asked
+            && has_answered
+            && let Some(why) = node.doubt(self.now)
+        {
             Vote::Unwitnessed { why }
         } else if asked && !tally.failed.contains(at) {
             Vote::NoAnswer { after: duration_of(waited) }

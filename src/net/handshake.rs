@@ -41,11 +41,11 @@ pub struct ServerInfo {
     /// Whether the server has been a replica before.
     pub was_replica: bool,
     /// How many keys the server has evicted.
-    pub evictions: u64,
+    pub evictions: Option<u64>,
     /// The time on its clock, in microseconds since 1970.
     pub time_us: Option<i64>,
     /// The `maxmemory` of the server, in bytes; 0 for no limit.
-    pub max_memory: u64,
+    pub max_memory: Option<u64>,
     /// Its `maxmemory_policy`.
     pub eviction_policy: String,
     /// Whether the server is part of a cluster.
@@ -117,8 +117,13 @@ enum Command {
 impl ServerInfo {
     /// The policy by which the server deletes locks when its memory is full, if it does.
     pub(crate) fn evicts_by(&self) -> Option<&str> {
-        let evicts = self.max_memory > 0 && self.eviction_policy != "noeviction";
+        let evicts = self.max_memory.is_some() && !self.keeps_keys();
         evicts.then_some(self.eviction_policy.as_str()).filter(|policy| !policy.is_empty())
+    }
+
+    /// Whether the server says that it evicts no keys.
+    pub(crate) fn keeps_keys(&self) -> bool {
+        self.max_memory == Some(0) || self.eviction_policy == "noeviction"
     }
 
     pub(crate) fn identity(&self) -> ServerIdentity<String> {
@@ -133,7 +138,7 @@ impl ServerInfo {
 
     pub(crate) fn epoch(&self) -> Epoch<String> {
         let promotion = self.data_id.clone().filter(|_| self.was_replica);
-        Epoch { process: self.run_id.clone(), promotion, evictions: self.evictions }
+        Epoch { process: self.run_id.clone(), promotion, evictions: self.evictions.unwrap_or(0) }
     }
 
     /// Reads one or more sections of `INFO`.
@@ -157,11 +162,9 @@ impl ServerInfo {
                 Some(("master_replid2", id)) => {
                     self.was_replica = id.bytes().any(|byte| byte != b'0');
                 }
-                Some(("evicted_keys", count)) => self.evictions = count.parse().unwrap_or(0),
+                Some(("evicted_keys", count)) => self.evictions = count.parse().ok(),
                 Some(("server_time_usec", time)) => self.time_us = time.parse().ok(),
-                Some(("maxmemory", bytes)) => {
-                    self.max_memory = bytes.parse().unwrap_or(0);
-                }
+                Some(("maxmemory", bytes)) => self.max_memory = bytes.parse().ok(),
                 Some(("maxmemory_policy", policy)) => {
                     self.eviction_policy = policy.to_string();
                 }

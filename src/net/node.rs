@@ -159,6 +159,7 @@ pub(crate) struct Node {
     /// When it was last asked why it has lost a key.
     info_sent_at: Option<Micros>,
     has_warned_about_fencing: bool,
+    has_warned_about_evictions: bool,
     pub(crate) replicas: Replicas,
 }
 
@@ -202,6 +203,7 @@ impl Node {
             read_only_connections: Some(0),
             info_sent_at: None,
             has_warned_about_fencing: false,
+            has_warned_about_evictions: false,
             replicas,
         }
     }
@@ -519,6 +521,7 @@ impl Node {
     /// Stores what the handshake found out.
     pub(crate) fn connected(&mut self, server: &ServerInfo, now: Micros) -> Change {
         self.report_missing_permissions(server);
+        self.warn_about_evictions(server);
         self.capabilities = server.capabilities.clone();
         self.has_dropped_set_ifeq = false;
         self.error = None;
@@ -614,6 +617,24 @@ impl Node {
                 node = self.name,
                 "during a failover, two holders can get the same fencing token; keep the restart guard on, \
                  or wait for all replicas (Builder::replicas)"
+            );
+        }
+    }
+
+    /// Warns once if `INFO` says neither whether the server may evict keys nor whether it has. A proxy may leave out both.
+    fn warn_about_evictions(&mut self, server: &ServerInfo) {
+        let is_silent = server.uptime_s.is_some()
+            && server.evictions.is_none()
+            && server.evicts_by().is_none()
+            && !server.keeps_keys();
+        if is_silent
+            && self.standing.as_ref().is_some_and(|it| !it.settings.allows_eviction)
+            && !std::mem::replace(&mut self.has_warned_about_evictions, true)
+        {
+            tracing::warn!(
+                node = self.name,
+                "the restart guard sees no evictions, because INFO lacks evicted_keys; make sure that \
+                 this server evicts no keys"
             );
         }
     }

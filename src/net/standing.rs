@@ -6,7 +6,7 @@ use crate::defect::Defect;
 use crate::net::handshake::ServerInfo;
 use crate::protocol::tenure::history::{Cause, Epoch, History};
 use crate::protocol::tenure::mutants::Mutated;
-use crate::protocol::tenure::{Confirmation, Purpose, Rule, Tenure, longest_ttl};
+use crate::protocol::tenure::{Confirmation, MaxTtl, Purpose, Rule, Tenure};
 use crate::protocol::{Answer, Command, Config, Instant, Micros, Span};
 use crate::task::lease_table::LeaseId;
 
@@ -18,7 +18,7 @@ const NEVER: Micros = Micros(i64::MAX);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GuardSettings {
     pub(crate) rule: Rule,
-    pub(crate) max_ttl: Option<Span>,
+    pub(crate) max_ttl: MaxTtl,
     /// The client's own TTL, for what concerns no single lock.
     pub(crate) ttl: Span,
     pub(crate) allows_eviction: bool,
@@ -76,7 +76,10 @@ pub(crate) struct Standing {
     read_at: Micros,
     /// The server's clock in that reading, and when the reading arrived.
     pub(crate) server_time: Option<(Span, Micros)>,
+    /// Whether the server counts its evictions, and has not said that it evicts nothing.
     may_evict: bool,
+    /// Whether the server says that it evicts keys, but not how many.
+    hides_evictions: bool,
     readings_sent: u64,
     readings_arrived: u64,
     /// So many must arrive before the latest answers can be judged.
@@ -101,6 +104,7 @@ impl Standing {
             read_at: EVER,
             server_time: None,
             may_evict: false,
+            hides_evictions: false,
             readings_sent: 0,
             readings_arrived: 0,
             readings_needed: 0,
@@ -161,6 +165,14 @@ impl Standing {
         self.may_evict && !self.settings.allows_eviction
     }
 
+    /// Why no new lock can count here, however long the client waits.
+    pub(crate) fn refusal_of_grants(&self) -> Option<&'static str> {
+        (self.hides_evictions && !self.settings.allows_eviction).then_some(
+            "the server may evict locks, and its INFO does not say when (evicted_keys); set \
+             maxmemory-policy to noeviction, or accept the risk with Builder::allow_eviction",
+        )
+    }
+
     /// Call this when the server has answered a command, before any later reply. A lock that it has granted, or a key
     /// that it lacks, may be due to an eviction that only a later reading shows.
     pub(crate) fn answer_arrived(&mut self, command: Command, answer: Answer) {
@@ -194,7 +206,8 @@ impl Standing {
             }
             (Reading::Evictions, Some(server)) => {
                 let epoch = self.history.epoch().cloned().unwrap_or_default();
-                let evictions = server.evictions;
+                self.hides_evictions = server.evictions.is_none();
+                let evictions = server.evictions.unwrap_or(epoch.evictions);
                 self.read_epoch(Epoch { evictions, ..epoch }, now)
             }
             (_, None) => {
@@ -207,7 +220,8 @@ impl Standing {
 
     fn read_whole(&mut self, server: &ServerInfo, asked_at: Micros, now: Micros) -> Option<Cause> {
         self.read_at = asked_at;
-        self.may_evict = server.evicts_by().is_some();
+        self.may_evict = server.evictions.is_some() && !server.keeps_keys();
+        self.hides_evictions = server.evictions.is_none() && server.evicts_by().is_some();
         self.server_time = server.time_us.map(|time| (time, now));
         let mut epoch = server.epoch();
         if self.settings.allows_eviction {
@@ -260,7 +274,7 @@ impl Standing {
 
     /// What a command of a lease with this configuration is for.
     pub(crate) fn purpose(&self, config: &Config, is_renewal: bool) -> Purpose {
-        let longest = longest_ttl(config.ttl(), self.settings.max_ttl);
+        let longest = self.settings.max_ttl.awaited_by(config.ttl());
         if is_renewal {
             Purpose::of_renewal(config.nodes(), config.quorum(), longest)
         } else {
@@ -270,7 +284,7 @@ impl Standing {
 
     /// The purpose of a new lock with the client's own TTL.
     pub(crate) fn usual_purpose(&self) -> Purpose {
-        Purpose::Grant(longest_ttl(self.settings.ttl, self.settings.max_ttl))
+        Purpose::Grant(self.settings.max_ttl.awaited_by(self.settings.ttl))
     }
 
     /// From when on commands can count, as far as the client knows.

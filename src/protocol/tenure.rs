@@ -34,17 +34,50 @@ pub mod wait;
 /// The term, in microseconds. It is the same for all clients and releases, because each waits for the others' term.
 pub const TERM: Span = 2_000_000;
 
-/// Without a common `max_ttl`, a lock waits for its own TTL, but at least for this default one. In microseconds.
-pub const DEFAULT_TTL: Span = 10_000_000;
-
 /// What a holder's state machine is told in place of [`Answer::Missing`], if the server has lost keys since the last
 /// answer that counted. The first fails the renewal without ending the lease. The second is then a late reply, after
 /// which the lease [repairs](crate::Settings::repair) the node.
 pub const FORGOTTEN: [Answer; 2] = [Answer::Unknown, Answer::Missing];
 
-/// The longest TTL that a lock with this `ttl` waits for, in microseconds.
-pub fn longest_ttl(ttl: Span, max_ttl: Option<Span>) -> Span {
-    ttl.max(max_ttl.unwrap_or(DEFAULT_TTL))
+/// The longest TTL that other clients are assumed to use, in microseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MaxTtl {
+    /// A lock with a longer TTL is refused.
+    Limit(Span),
+    /// A lock with a longer TTL waits for its own.
+    AtLeast(Span),
+}
+
+impl MaxTtl {
+    /// What the options `restart_guard` and `max_ttl` mean for a lock on `nodes` nodes; `None` without the guard.
+    pub fn of_options(
+        nodes: usize,
+        restart_guard: Option<bool>,
+        max_ttl: Option<Span>,
+    ) -> Option<MaxTtl> {
+        match restart_guard {
+            Some(false) => None,
+            // No spare node bridges the wait, so it is only as long as the default TTL.
+            None if nodes < 3 => Some(MaxTtl::AtLeast(max_ttl.unwrap_or(10_000_000))),
+            None | Some(true) => Some(MaxTtl::Limit(max_ttl.unwrap_or(30_000_000))),
+        }
+    }
+
+    /// The longest TTL that is accepted, if there is a limit.
+    pub fn limit(self) -> Option<Span> {
+        match self {
+            MaxTtl::Limit(limit) => Some(limit),
+            MaxTtl::AtLeast(_) => None,
+        }
+    }
+
+    /// The TTL for which a lock with this `ttl` waits.
+    pub fn awaited_by(self, ttl: Span) -> Span {
+        match self {
+            MaxTtl::Limit(limit) => limit,
+            MaxTtl::AtLeast(least) => least.max(ttl),
+        }
+    }
 }
 
 /// A witness has named the server. Moments are on the client's clock.

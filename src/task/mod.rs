@@ -57,6 +57,8 @@ pub(crate) enum Message {
     KeepUntil { key: Key, request: RequestId, until: Option<Micros> },
     /// Ask a node who has locked a key.
     LookUp(Box<Query>),
+    /// See [`Task::doubts`].
+    Doubts { reply: oneshot::Sender<Vec<String>> },
     /// See [`Node::probe_again`].
     ProbeAgain { prefix: Prefix, changed: mpsc::UnboundedSender<()> },
     /// End every lease, then the task. The reply contains the nodes that have not acknowledged all
@@ -216,6 +218,10 @@ impl Task {
                     }
                 }
                 Some(Message::LookUp(query)) => self.look_up(*query),
+                Some(Message::Doubts { reply }) => {
+                    // The caller may have stopped waiting.
+                    let _ = reply.send(self.doubts());
+                }
                 Some(Message::ProbeAgain { prefix, changed }) => {
                     self.nodes
                         .iter_mut()

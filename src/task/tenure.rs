@@ -6,7 +6,7 @@ use redis::Value;
 use crate::connect_error::NodeError;
 use crate::events::Risk;
 use crate::key::name_in_slot;
-use crate::net::cluster_view::ClusterView;
+use crate::net::cluster_view::{ClusterView, confirmations};
 use crate::net::handshake::ServerInfo;
 use crate::net::node::{Node, Request};
 use crate::net::resp;
@@ -29,7 +29,7 @@ enum Judged {
     Pass(Answer),
     /// The key is missing because of an event at the server.
     Forgotten,
-    /// No witness will confirm the server, because the user may not ask.
+    /// The answer will never count, because the client may not ask the witnesses, or cannot see evictions.
     Refused(String),
 }
 
@@ -93,6 +93,9 @@ impl Task {
                 && standing.loss_seen_at >= lease.last_counted_round;
             return if is_forgotten { Judged::Forgotten } else { Judged::Pass(answer) };
         }
+        if let Some(refusal) = standing.refusal_of_grants().filter(|_| command != Command::Extend) {
+            return Judged::Refused(refusal.to_owned());
+        }
         let purpose = standing.purpose(&lease.config, command == Command::Extend);
         match standing.counts(purpose, lease.managed.lease.round().t0, self.now) {
             None => standing.view_refusal.clone().map_or(Judged::Wait, Judged::Refused),
@@ -141,10 +144,10 @@ impl Task {
             return self.node_down(at, error, true);
         }
         let node = &mut self.nodes[at];
-        let Some(standing) = &mut node.standing else { return };
         if is_error {
-            node.refusal = Some((self.now, format!("INFO: {}", resp::text(reply))));
+            node.record_refusal(format!("INFO: {}", resp::text(reply)), self.now);
         }
+        let Some(standing) = &mut node.standing else { return };
         let cause = standing.reading_arrived(reading, (!is_error).then_some(&server), self.now);
         if let Some(cause) = cause {
             let risk = if cause == Cause::Eviction { Risk::Evicted } else { Risk::OtherData };
@@ -175,32 +178,45 @@ impl Task {
         if view.is_of_replica && self.cluster.as_ref().is_some_and(|it| it.has_slots(at)) {
             return self.node_down(at, NodeError::Replica, true);
         }
-        if view.witnesses() > self.nodes.iter().filter(|it| it.connection.is_needed).count() {
+        if view.witnesses > self.nodes.iter().filter(|it| it.connection.is_needed).count() {
             self.nodes[at].send(Request::Slots, |out| {
                 redis::cmd("CLUSTER").arg("SLOTS").write_packed_command(out)
             });
         }
         self.nodes[at].view = Some(view);
+        self.confirm_by_primaries();
         for shard in 0..self.nodes.len() {
-            self.confirm_by_primaries(shard);
             self.share_epoch(shard);
             self.pass_held_answers(shard);
         }
     }
 
-    fn confirm_by_primaries(&mut self, at: usize) {
-        let Some(view) = &self.nodes[at].view else { return };
-        let witnesses = view.witnesses();
-        let mut namings = view.namings(self.nodes.iter().filter_map(|node| node.view.as_ref()));
-        let Some(standing) = &mut self.nodes[at].standing else { return };
-        let confirmation =
-            standing.settings.applied_rule().confirmation(&mut namings, witnesses, self.now);
-        let confirmation = confirmation.map(|it| Confirmation {
-            since: standing.history.confirmed(self.now).unwrap_or(it.since),
-            ..it
-        });
-        standing.confirm(confirmation);
-        standing.view_refusal = None;
+    fn confirm_by_primaries(&mut self) {
+        let Some(standing) = self.nodes.first().and_then(|node| node.standing.as_ref()) else {
+            return;
+        };
+        let views: Vec<_> = self.nodes.iter().map(|node| node.view.as_ref()).collect();
+        let confirmations = confirmations(&views, &standing.settings.applied_rule(), self.now);
+        for (node, confirmation) in self.nodes.iter_mut().zip(confirmations) {
+            let Some(standing) = node.standing.as_mut().filter(|_| node.view.is_some()) else {
+                continue;
+            };
+            let confirmation = confirmation.map(|it| Confirmation {
+                since: standing.history.confirmed(self.now).unwrap_or(it.since),
+                ..it
+            });
+            standing.confirm(confirmation);
+            standing.view_refusal = None;
+        }
+    }
+
+    /// Why the witnesses do not confirm each server. Asks them again, for the next call.
+    pub(crate) fn doubts(&mut self) -> Vec<String> {
+        (0..self.nodes.len()).for_each(|at| self.prepare_tenure(at));
+        let connected = self.nodes.iter().filter(|node| node.connection.is_up());
+        connected
+            .filter_map(|node| Some(format!("{}: {}", node.name, node.doubt(self.now)?)))
+            .collect()
     }
 }
 
@@ -247,7 +263,7 @@ impl Task {
         standing.marker = Marker::Settled;
         if let (Some(seen_at), Some((time, arrived_at))) = (seen_at, standing.server_time) {
             standing.history.marker_read(time.saturating_sub(seen_at), arrived_at);
-            self.confirm_by_primaries(at);
+            self.confirm_by_primaries();
         } else if *reply == Value::Nil || text.starts_with(MARKER) {
             standing.marker = Marker::Absent;
             self.share_epoch(at);

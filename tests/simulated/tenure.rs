@@ -251,3 +251,24 @@ async fn a_call_that_would_wait_for_more_than_a_minute_fails_at_once() {
     let error = at_once(client.acquire("b")).await.unwrap_err().to_string();
     assert!(error.contains("no lock can be acquired for"), "{error}");
 }
+
+/// A proxy or a managed service may leave fields out of `INFO`.
+#[tokio::test(start_paused = true)]
+async fn an_eviction_gives_no_second_holder_whichever_field_is_hidden() {
+    for field in ["evicted_keys:", "maxmemory:", "maxmemory_policy:", "maxmemory"] {
+        let servers = Servers::before(Event::Eviction);
+        servers.nodes.server(OLD, |server, _| server.hide_from_info(field));
+        let rival = servers.client(2).await;
+        let held = servers.client(1).await.try_acquire("b").await;
+        servers.nodes.host(1, 0).separate(OLD);
+        servers.lose_key();
+        let second = rival.acquire_within("b", ms(1_000)).await;
+        assert!(second.is_err(), "{field}");
+        match held {
+            Ok(_) => assert_ne!(field, "evicted_keys:"),
+            Err(error) => assert!(error.to_string().contains("(evicted_keys)"), "{field} {error}"),
+        }
+        let client = servers.builder(3).allow_eviction(true).connect().await.unwrap();
+        assert!(client.acquire_within("c", ms(1_000)).await.is_ok(), "{field}");
+    }
+}

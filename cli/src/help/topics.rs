@@ -37,9 +37,10 @@ pub(super) const ENVIRONMENT: &[(&str, &str)] = &[
         "the server programs that `test`, `validate` and `soak` start, instead of those in `PATH`",
     ),
     ("`LEASEHOLD_RECORD`", "the directory in which clients record themselves for `conform`"),
+    ("`LEASEHOLD_FRESH_SERVERS`", "1 stands for --fresh-servers, also in the library"),
     (
-        "`LEASEHOLD_FRESH_SERVERS`",
-        "1 stands for --fresh-servers, also in the library; `test` sets it for your command",
+        "`LEASEHOLD_FRESH_PORTS`",
+        "set by `test`: the same, only for the servers that it has started",
     ),
     ("`REDIS_URLS`", "set for your command by `test` and `fake`: all servers, separated by commas"),
     ("`REDIS_URL`, `REDIS_HOST`, `REDIS_PORT`", "set by `test` and `fake`: the first server"),

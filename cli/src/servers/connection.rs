@@ -5,6 +5,7 @@ mod tls;
 use std::time::Duration;
 
 use leasehold::{Builder, Client, Endpoint};
+use regex::{Captures, regex};
 
 pub(crate) use tls::TlsArgs;
 
@@ -69,12 +70,21 @@ impl ConnectionArgs {
     }
 }
 
-/// Replaces the names of the builder's methods with those of the options.
+/// Replaces the names of the builder's methods with those of the options. Keys and labels stay as they are: the
+/// library puts them in double quotes.
 pub(crate) fn with_option_names(text: &str) -> String {
-    text.replace("Builder::tls", "--tls-ca")
-        .replace("Builder::map_address", "--map-address")
-        .replace("Builder::internal_prefix", "--internal-prefix")
-        .replace("allow_eviction", "--allow-eviction")
+    let quote_or_name = regex!(r#""(\\.|[^"\\])*"|Builder::[a-z_]+"#);
+    let replaced = quote_or_name.replace_all(text, |found: &Captures<'_>| {
+        let option = match &found[0] {
+            "Builder::tls" => "--tls-ca",
+            "Builder::map_address" => "--map-address",
+            "Builder::internal_prefix" => "--internal-prefix",
+            "Builder::allow_eviction" => "--allow-eviction",
+            other => other,
+        };
+        option.to_owned()
+    });
+    replaced.into_owned()
 }
 
 /// The library's message, with remedies for a shell instead of those for Rust code.
@@ -96,5 +106,21 @@ pub(crate) fn shell_remedy(text: &str) -> &'static str {
         "; if the server wants a client certificate, pass --tls-cert and --tls-key"
     } else {
         ""
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::with_option_names;
+
+    proptest! {
+        #[test]
+        fn a_key_is_never_taken_for_a_method(key in r#"(Builder::tls|allow_eviction|["\\ ]){0,5}"#) {
+            let text = |option| format!("{key:?} was not acquired; use {option}, says {key:?}");
+            let replaced = with_option_names(&text("Builder::allow_eviction"));
+            prop_assert_eq!(replaced, text("--allow-eviction"));
+        }
     }
 }

@@ -129,14 +129,36 @@ fn a_sentinel_that_names_a_former_primary_is_passed_over() {
     let [(_primary, port), (former, former_port)] =
         [(); 2].map(|()| Server::start_on_free_port("--port", &[]));
     former.pause();
-    let sentinels = [former_port, port].map(|port| {
-        let sentinel = Server::start_on_free_port("--port", &["--sentinel"]);
-        run(&sentinel.0, &format!("SENTINEL MONITOR main 127.0.0.1 {port} 2"));
+    let (_sentinels, url) = sentinels_of([former_port, port, port]);
+    doctor(&url, "--connect-timeout 6s", 0, LOCKED);
+}
+
+/// Starts one Sentinel for each of these ports of a primary, and returns them with their URL.
+fn sentinels_of(primaries: [u16; 3]) -> ([Server; 3], String) {
+    let mut addresses = Vec::new();
+    let sentinels = primaries.map(|primary| {
+        let (sentinel, port) = Server::start_on_free_port("--port", &["--sentinel"]);
+        run(&sentinel, &format!("SENTINEL MONITOR main 127.0.0.1 {primary} 2"));
+        addresses.push(format!("127.0.0.1:{port}"));
         sentinel
     });
-    let url =
-        format!("redis+sentinel://127.0.0.1:{},127.0.0.1:{}/main", sentinels[0].1, sentinels[1].1);
-    doctor(&url, "--connect-timeout 6s", 0, LOCKED);
+    (sentinels, format!("redis+sentinel://{}/main", addresses.join(",")))
+}
+
+#[test]
+#[ignore = "slow"]
+fn most_sentinels_are_needed_however_young_the_server_is() {
+    let (primary, port) = Server::start_on_free_port("--port", &[]);
+    let ([_first, second, third], url) = sentinels_of([port; 3]);
+    // No server is as old as this wait.
+    let options = "--max-ttl 1h";
+    drop(third);
+    doctor(&url, options, 0, LOCKED);
+    drop(second);
+    doctor(&url, options, 5, "locks need a majority of the Sentinels");
+    run(&primary, "ACL SETUSER default -info");
+    doctor(&url, options, 5, "locks need a majority of the Sentinels");
+    doctor(&url, "--no-restart-guard", 0, LOCKED);
 }
 
 #[test]

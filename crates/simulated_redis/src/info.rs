@@ -135,7 +135,9 @@ pub(super) fn info(
         .iter()
         .filter(|(name, _)| everything || wanted.iter().any(|wanted| is(wanted, name)))
         .map(|(_, write)| write(server));
-    Ok(Reply::bulk(sections.collect::<Vec<_>>().join("\r\n")))
+    let text = sections.collect::<Vec<_>>().join("\r\n");
+    let is_shown = |line: &&str| !server.hidden_info.iter().any(|field| line.starts_with(field));
+    Ok(Reply::bulk(text.split_inclusive('\n').filter(is_shown).collect::<String>()))
 }
 
 pub(super) fn config_get(

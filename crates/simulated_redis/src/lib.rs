@@ -166,6 +166,8 @@ pub struct Server {
     host: String,
     /// Whether its policy is to evict keys when its memory is full.
     may_evict: bool,
+    /// `INFO` leaves out the lines that begin with one of these.
+    hidden_info: Vec<&'static str>,
     /// Set if the server is a Sentinel.
     sentinel: Option<Sentinel>,
     /// The first is `default`.
@@ -234,6 +236,7 @@ impl Server {
             version,
             host: String::new(),
             may_evict: false,
+            hidden_info: Vec::new(),
             sentinel: None,
             users: all_users,
             clock,
@@ -381,6 +384,11 @@ impl Server {
     /// Gives it a `maxmemory` and the policy `allkeys-lru`. It still evicts only what [`evict`](Self::evict) names.
     pub fn enable_eviction(&mut self) {
         self.may_evict = true;
+    }
+
+    /// Leaves the lines that begin with `start` out of `INFO`, as proxies and managed services may.
+    pub fn hide_from_info(&mut self, start: &'static str) {
+        self.hidden_info.push(start);
     }
 
     /// Evicts a key, as a server does whose memory is full. Does nothing if there is no such key.

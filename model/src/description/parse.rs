@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use leasehold_failures::former;
+use leasehold_protocol::tenure::MaxTtl;
 use leasehold_protocol::{ConfigError, Extend, Span};
 use leasehold_world::lifecycle::{Calls, OnFailure, Operation, Tasks, WorkEnds};
 use leasehold_world::{
@@ -22,8 +23,6 @@ use super::{
 const MS: Span = 1_000;
 const SHORTEST_TTL: Span = 20 * MS;
 const MAX_BYTES: usize = 64 << 10;
-/// The library's default for the restart guard.
-const MAX_TTL: Span = 30_000 * MS;
 
 pub(super) const FIELDS: [&str; 15] = [
     "version",
@@ -195,12 +194,9 @@ fn this_library(file: &Field<'_>, settings: &mut Settings) -> Result<()> {
     let options = file.get("options");
     let max_ttl = options.get("max_ttl");
     let restart_guard = options.get("restart_guard").flag()?;
-    if restart_guard.unwrap_or(settings.nodes >= 3) {
-        settings.max_ttl = Some(max_ttl.duration()?.unwrap_or(MAX_TTL));
-    } else if restart_guard.is_none() {
-        settings.max_ttl =
-            Some(leasehold_protocol::tenure::longest_ttl(settings.ttl, max_ttl.duration()?));
-    } else if max_ttl.is_set() {
+    let guard = MaxTtl::of_options(settings.nodes.into(), restart_guard, max_ttl.duration()?);
+    settings.max_ttl = guard.map(|it| it.awaited_by(settings.ttl));
+    if guard.is_none() && max_ttl.is_set() {
         return Err(max_ttl.error("has no effect; set restart_guard = true, or remove it"));
     }
     settings.repair = options.get("repair").flag()?.unwrap_or(true);

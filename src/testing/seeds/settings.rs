@@ -9,9 +9,7 @@ use super::fault::FaultKind;
 use super::pin::Pin;
 use super::texts::shown;
 use crate::Builder;
-use crate::clock::span_of;
 use crate::protocol::Config;
-use crate::protocol::tenure::longest_ttl;
 use crate::testing::injector::tolerated_drift_ppm;
 
 /// Which seeds [`simulate`](super::simulate) runs, on how many nodes, and with which faults.
@@ -151,12 +149,8 @@ impl Seeds {
 
     /// For how long the restart guard keeps a client from a node.
     pub(super) fn guard_ms(&self, config: &Config) -> u64 {
-        let max_ttl = config.max_ttl().or(self.client.options.max_ttl.map(span_of));
-        if self.is_guarded() {
-            longest_ttl(config.ttl(), max_ttl).unsigned_abs() / 1_000
-        } else {
-            0
-        }
+        let max_ttl = self.client.options.max_ttl(config.nodes().into());
+        max_ttl.map_or(0, |it| it.awaited_by(config.ttl()).unsigned_abs() / 1_000)
     }
 
     /// The largest error in the rate of a clock.

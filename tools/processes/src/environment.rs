@@ -159,8 +159,9 @@ impl Environment {
                 .env("TMPDIR", self.path(name))
                 .env("LEASEHOLD_PORT", port.to_string())
                 .env(OWNER, name);
-            // `test` has started the servers as new ones, and never restarts them.
-            command.env("LEASEHOLD_FRESH_SERVERS", "1");
+            // `test` has started these servers as new ones, and never restarts them.
+            let ports: Vec<_> = endpoints.redis.iter().map(|it| it.port().to_string()).collect();
+            command.env("LEASEHOLD_FRESH_PORTS", ports.join(","));
             command
                 .env("LEASEHOLD_STATE", self.path("state"))
                 .env("LEASEHOLD_LOGS", self.path("logs"));

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use leasehold::conformance::Locator;
 use leasehold::{Builder, ConnectError, Endpoint};
-use leasehold_protocol::tenure::DEFAULT_TTL;
+use leasehold_protocol::tenure::MaxTtl;
 use leasehold_protocol::{Drift, Settings as ClientSettings, Span};
 use serde::Serialize;
 
@@ -116,13 +116,19 @@ pub(crate) fn run(args: &DoctorArgs) -> Result<ExitStatus, Failure> {
     let mut findings = checks::check(&nodes, &settings);
     let lock = Trial::run(builder.clone(), &nodes, &findings, &settings);
     let mut leases_can_start_in_s = checks::leases_can_start_in_s(&nodes, &settings);
-    // While the servers are young, the guard would only repeat that.
-    if matches!(lock, Trial::Passed)
-        && leases_can_start_in_s == Some(0)
-        && let Some((finding, wait_s)) = tenure::check(builder, &nodes, &settings)
-    {
-        findings.push(finding);
-        leases_can_start_in_s = Some(wait_s);
+    if matches!(lock, Trial::Passed) {
+        let are_servers_old = leases_can_start_in_s == Some(0);
+        match tenure::check(builder, &nodes, &settings, are_servers_old) {
+            Ok(None) => {}
+            Ok(Some((note, wait_s))) => {
+                findings.push(note);
+                leases_can_start_in_s = Some(wait_s);
+            }
+            Err(error) => {
+                findings.push(error);
+                leases_can_start_in_s = None;
+            }
+        }
     }
     findings.extend(checks::missing_replicas(&nodes, &settings, matches!(lock, Trial::Passed)));
     findings.extend(lock.finding(&nodes, &args.trial_name(), args.prefix.is_some()));
@@ -209,13 +215,12 @@ impl DoctorArgs {
                 "--node is given {count} times: a lock has at most {MAX_NODES} nodes; use 3 or 5"
             ));
         }
-        let has_guard = !self.no_restart_guard;
-        let max_ttl = if self.restart_guard || count >= 3 {
-            self.max_ttl.unwrap_or(Duration::from_secs(30))
-        } else {
-            self.max_ttl.unwrap_or(Duration::from_micros(DEFAULT_TTL.unsigned_abs())).max(ttl)
-        };
-        if has_guard && ttl > max_ttl {
+        let span_of = |time: Duration| Span::try_from(time.as_micros()).unwrap_or(Span::MAX);
+        let ttl_us = span_of(ttl);
+        let guard = (self.restart_guard || self.no_restart_guard).then_some(self.restart_guard);
+        let max_ttl = MaxTtl::of_options(count, guard, self.max_ttl.map(span_of))
+            .map(|it| Duration::from_micros(it.awaited_by(ttl_us).unsigned_abs()));
+        if let Some(max_ttl) = max_ttl.filter(|max_ttl| ttl > *max_ttl) {
             return refuse(format!(
                 "--ttl {ttl:?} exceeds --max-ttl {max_ttl:?}, the longest TTL that any client may \
                  use; choose a shorter --ttl, or a longer --max-ttl for all clients"
@@ -227,7 +232,6 @@ impl DoctorArgs {
                 "--for {time:?} is longer than ten minutes; choose a shorter time"
             ));
         }
-        let ttl_us = Span::try_from(ttl.as_micros()).unwrap_or(Span::MAX);
         let defaults = ClientSettings::defaults(u8::try_from(count).unwrap_or(u8::MAX), ttl_us);
         let drift = Drift { factor_ppm: self.drift_ppm, ..defaults.drift };
         if drift.allowance(ttl_us) >= ttl_us {
@@ -241,7 +245,7 @@ impl DoctorArgs {
             ttl: ttl_us,
             drift,
             node_timeout: self.connection.node_timeout.unwrap_or(node_timeout),
-            restart_guard: has_guard.then_some(max_ttl),
+            restart_guard: max_ttl,
             replicas: self.replicas.into(),
             is_default_key: self.key.is_none(),
         })

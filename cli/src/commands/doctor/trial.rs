@@ -45,10 +45,9 @@ impl Trial {
         });
         let located = nodes.iter().find(|node| !node.trial_keys.is_empty());
         let Some(node) = located.filter(|_| !is_prevented) else { return Trial::Skipped };
-        let patience = PATIENCE.max(settings.node_timeout.saturating_mul(ATTEMPTS));
         match tokio::runtime::Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => runtime
-                .block_on(try_keys(builder, &node.trial_keys, patience))
+                .block_on(try_keys(builder, &node.trial_keys, patience(settings)))
                 .err()
                 .unwrap_or(Trial::Passed),
             Err(error) => failed("start", &error),
@@ -82,6 +81,11 @@ impl Trial {
         let counts = |node: &Node| is_usable(node) && node.fencing_error.is_none();
         matches!(self, Trial::Passed).then(|| has_majority(nodes, counts))
     }
+}
+
+/// For how long denied attempts are repeated.
+pub(super) fn patience(settings: &Settings) -> Duration {
+    PATIENCE.max(settings.node_timeout.saturating_mul(ATTEMPTS))
 }
 
 fn is_usable(node: &Node) -> bool {
