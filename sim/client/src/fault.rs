@@ -83,7 +83,7 @@ pub enum FaultKind {
     /// writes while the fault lasts, at least for 3 s. In a cluster it hands over at once, without a loss.
     PlannedFailover,
     /// The primary crashes, and this replica is promoted, or another if it is the primary. From then on,
-    /// the old one is down while the fault lasts.
+    /// the old one is down while the fault lasts. See also [`Deployment::splits`](crate::Deployment::splits).
     UnplannedFailover,
     /// Writes take as long to reach this replica as the fault lasts.
     ReplicaLag,

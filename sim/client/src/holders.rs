@@ -260,9 +260,11 @@ impl Monitor {
             })
         };
         let Some(deployment) = &self.plan().deployment else { return at(node) };
-        match self.nodes().server(0, |server, _| server.slot_nodes(key)) {
+        // A former primary may not have heard of its successor.
+        let primary = self.history().primary(deployment, 0);
+        match self.nodes().server(primary, |server, _| server.slot_nodes(key)) {
             Some((owner, importer)) => at(owner).or_else(|| at(importer?)),
-            None => at(self.history().primary(deployment, 0)),
+            None => at(primary),
         }
     }
 

@@ -45,7 +45,7 @@ impl Fault {
             FaultKind::Busy => format!("is busy with a script{lasts}"),
             FaultKind::Jump => format!("has a clock that jumps {time:?} ahead"),
             FaultKind::PlannedFailover => "takes part in a planned failover".to_owned(),
-            FaultKind::UnplannedFailover => "takes part in a failover after a crash".to_owned(),
+            FaultKind::UnplannedFailover => "takes part in an unplanned failover".to_owned(),
             FaultKind::ReplicaLag => format!("lags {time:?} behind its primary"),
             FaultKind::LostNotifications => format!("announces nothing{lasts}"),
             FaultKind::SlotMove => format!("takes part in a move of {slot}"),

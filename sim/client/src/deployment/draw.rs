@@ -19,7 +19,10 @@ impl Plan {
         // With `WAIT` and `ASK`, an attempt takes several round trips.
         let delay_ms = rng.log_between(1, longest_delay_ms(ttl_ms) / 3);
         let restart_guard = seed % 4 != 3;
-        let deployment = Deployment { restart_guard, ..Deployment::draw(ttl_ms, delay_ms, rng) };
+        let mut deployment = Deployment::draw(ttl_ms, delay_ms, rng);
+        deployment.restart_guard = restart_guard;
+        deployment.splits =
+            restart_guard && deployment.shards() >= 3 && deployment.replicas > 0 && rng.percent(70);
         let keys = rng.log_between(1, 6) as u8;
         let mut plan = Plan {
             seed,
@@ -83,6 +86,9 @@ impl Plan {
         }
         if deployment.restart_guard && kind == FaultKind::PlannedFailover && rng.percent(50) {
             self.draw_partition(deployment, &mut failover, keys, rng);
+        }
+        if deployment.splits && kind == FaultKind::UnplannedFailover {
+            self.draw_split(deployment, &mut failover, keys, rng);
         }
         self.faults.push(failover);
         let at_ms = failover.at_ms;
@@ -153,11 +159,53 @@ impl Plan {
                 });
             }
         }
-        let keys = vec![rng.between(0, u64::from(keys) - 1) as u8];
+        let key = rng.between(0, u64::from(keys) - 1) as u8;
+        self.hold_while_cut_off(key, &partition, failover.at_ms);
+    }
+
+    /// Leaves one client with the old primary of a cluster and some of the others, and cuts the other clients off
+    /// from that primary.
+    fn draw_split(
+        &mut self,
+        deployment: &Deployment,
+        failover: &mut Fault,
+        keys: u8,
+        rng: &mut Rng,
+    ) {
+        failover.lasts_ms += rng.between(0, 2 * TENURE_MS);
+        let client = rng.between(0, self.clients.len() as u64 - 1) as usize;
+        let partition = Fault {
+            kind: FaultKind::Partition,
+            client: Some(client),
+            lasts_ms: deployment.failover_ms(failover),
+            ..*failover
+        };
+        let old = deployment.members(deployment.shard_of(failover.node)).start;
+        let percent = rng.pick(&[0, 50, 100, 100]);
+        for node in (0..deployment.data_servers()).filter(|node| *node != old) {
+            if rng.percent(percent) {
+                self.faults.push(Fault { node, ..partition });
+            }
+        }
+        for other in (0..self.clients.len()).filter(|other| *other != client) {
+            self.faults.push(Fault { node: old, client: Some(other), ..partition });
+        }
+        // The plan does not know which keys that shard has.
+        for key in (0..keys).step_by(2) {
+            self.hold_while_cut_off(key, &partition, failover.at_ms);
+        }
+    }
+
+    /// The client of `partition` holds `key` through it, and the others ask for that key at `asked_ms`.
+    fn hold_while_cut_off(&mut self, key: u8, partition: &Fault, asked_ms: u64) {
+        let lasts_ms = partition.lasts_ms;
         for (number, plan) in self.clients.iter_mut().enumerate() {
-            let at_ms = if number == client { at_ms.saturating_sub(500) } else { failover.at_ms };
-            let (keys, wait_ms) = (keys.clone(), Some(lasts_ms));
-            let hold_ms = if number == client { lasts_ms } else { 1_000 };
+            let (at_ms, hold_ms) = if partition.client == Some(number) {
+                (partition.at_ms.saturating_sub(500), lasts_ms)
+            } else {
+                (asked_ms, 1_000)
+            };
+            let (keys, wait_ms) = (vec![key], Some(lasts_ms));
             plan.requests.push(Request { at_ms, keys, wait_ms, hold_ms, ..Request::default() });
         }
     }
@@ -198,6 +246,7 @@ impl Deployment {
             replicas,
             awaited: rng.pick(&[0, 0, replicas.min(1), replicas]),
             restart_guard: false,
+            splits: false,
             lag_ms: rng.between(0, delay_ms),
             down_after_ms: rng.log_between(100, 3_000),
             clocks_ahead_ms: Vec::new(),

@@ -38,6 +38,10 @@ pub struct Deployment {
     /// The time from the crash of a primary to the promotion of a replica.
     #[serde(default, skip_serializing_if = "is_default")]
     pub down_after_ms: u64,
+    /// In a cluster: whether an unplanned failover is due to a partition. The old primary then goes on serving the
+    /// clients that reach it, and hears of its successor only when the fault ends.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub splits: bool,
     /// How far the clock of each server is ahead; 0 for those that are not listed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub clocks_ahead_ms: Vec<u64>,
@@ -176,6 +180,11 @@ impl Deployment {
                 self.clocks_ahead_ms.len(),
                 self.data_servers()
             ));
+        }
+        if self.splits && self.shards() < 3 {
+            return Err(
+                "`deployment.splits` needs a cluster of at least 3 shards; remove it".to_owned()
+            );
         }
         if plan.nodes != 1 {
             return Err(format!(

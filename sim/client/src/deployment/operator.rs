@@ -104,7 +104,10 @@ impl Operator {
         monitor.fault_begins(fault);
         let over_ms = fault.at_ms + deployment.failover_ms(&fault);
         let mut steps = Vec::new();
-        if fault.kind == FaultKind::UnplannedFailover {
+        if fault.kind == FaultKind::UnplannedFailover && deployment.splits {
+            self.split(old, new, over_ms).await;
+            return Ok(());
+        } else if fault.kind == FaultKind::UnplannedFailover {
             self.tell(old, || "crashes".to_owned());
             nodes.stop(old);
             monitor.history().is_primary_down = true;
@@ -133,6 +136,27 @@ impl Operator {
             self.take_step(step, old, new, epoch);
         }
         Ok(())
+    }
+
+    /// The rest of a cluster replaces a primary that it cannot reach until `over_ms`.
+    async fn split(&self, old: usize, new: usize, over_ms: u64) {
+        let Operator { monitor, deployment, .. } = self;
+        let nodes = monitor.nodes();
+        let table_of = |server| nodes.server(server, |server, _| server.slot_table());
+        let tell_old = |table| nodes.server(old, |server, _| server.join_cluster(old, table));
+        self.tell(old, || "is cut off from the other servers".to_owned());
+        sleep(Duration::from_millis(deployment.down_after_ms)).await;
+        let stale = table_of(old);
+        let epoch = self.promote(old, new);
+        tell_old(stale);
+        for server in deployment.members(deployment.shard_of(old)) {
+            if server != old && server != new {
+                self.take_step(Step::Follows(server), old, new, epoch);
+            }
+        }
+        sleep_until(monitor.at(over_ms)).await;
+        tell_old(table_of(new));
+        self.take_step(Step::Follows(old), old, new, epoch);
     }
 
     /// Returns the new configuration epoch.

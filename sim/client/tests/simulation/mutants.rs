@@ -72,6 +72,21 @@ fn seeds_find_the_weaker_rules_of_tenure() {
 
 #[test]
 #[ignore = "slow"]
+fn a_split_cluster_has_two_holders_only_with_a_weaker_rule() {
+    let splits = |plan: &Plan| plan.deployment.as_ref().is_some_and(|it| it.splits);
+    for mutant in [tenure::mutants::Mutant::OneWitness, tenure::mutants::Mutant::GrantsAtOnce] {
+        let overlaps = |plan: &Plan| {
+            let outcome = simulate(&Plan { tenure_mutant: Some(mutant), ..plan.clone() });
+            outcome.violations.iter().any(|it| it.kind == ViolationKind::Overlap)
+        };
+        let plan = (0..3_000).map(Plan::from_seed).filter(splits).find(overlaps);
+        let plan = plan.unwrap_or_else(|| panic!("no plan finds {mutant:?}"));
+        assert_eq!(simulate(&plan).violations, [], "{mutant:?}, seed {}", plan.seed);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_reduced_plan_keeps_its_mutant_and_fails_only_with_it() {
     let (plan, kind) = first_failure(Mutant::ForeignIsGranted).unwrap();
     let stored: Plan = shrink(&plan, kind, &mut |_| true).to_string().parse().unwrap();
