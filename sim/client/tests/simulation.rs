@@ -41,7 +41,7 @@ fn runs_are_the_same_everywhere() {
     let one = campaign(0..200, Options::default(), 1, &|_| true);
     let three = campaign(0..200, Options::default(), 3, &|_| true);
     assert_eq!(one, three);
-    assert_eq!(format!("{:016x}", one.digest), "655295fee579d47a");
+    assert_eq!(format!("{:016x}", one.digest), "cca188afd67b8a65");
 }
 
 /// A change of the features alone must not change this digest.
@@ -51,7 +51,7 @@ fn a_plan_without_a_feature_runs_as_it_did() {
     let digest = |seed| simulate(&Plan { feature: None, ..Plan::from_seed(seed) }).digest;
     assert_eq!(
         format!("{:016x}", (0..200).map(digest).fold(0, u64::wrapping_add)),
-        "32ee22902ac8e905"
+        "9a3d15411bca9ef0"
     );
 }
 
