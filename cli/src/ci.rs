@@ -129,7 +129,7 @@ fn write_report(command: &str, path: &Path, cases: &[TestCase]) -> Result<(), Fa
 fn whole_command(command: &str, status: &Result<ExitStatus, Failure>) -> TestCase {
     let (result, message) = match status {
         Ok(ExitStatus::Success) => (TestResult::Passed, String::new()),
-        Ok(ExitStatus::Truncated) => (TestResult::Error, "stopped before the end".to_owned()),
+        Ok(ExitStatus::Incomplete) => (TestResult::Error, "not everything was checked".to_owned()),
         Ok(_) => (TestResult::Failed, "not as expected; see the output of the command".to_owned()),
         Err(failure) => (TestResult::Error, failure.to_string()),
     };

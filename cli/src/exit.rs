@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 
 use leasehold_model::case::CaseError;
 use leasehold_model::description::InvalidFile;
+use leasehold_model::verdict::Status;
 use leasehold_record::RecordingError;
 use leasehold_sim::{MergeError, ShrinkError};
 use leasehold_world::{ReplayError, ScopeError, TraceError};
@@ -20,18 +21,18 @@ pub enum ExitStatus {
     Success,
     /// The results are not as expected.
     Failed,
-    /// The command was stopped before its end.
-    Truncated,
+    /// Nothing has failed, but the command was stopped early, or has not checked all that it promises.
+    Incomplete,
     /// `doctor`: the servers are not suitable for locks.
     Unsuitable,
 }
 
 impl ExitStatus {
-    /// A violation is final, so it counts even if the command was stopped early.
-    pub fn of(as_expected: bool, truncated: bool) -> ExitStatus {
-        match (as_expected, truncated) {
+    /// The status of every command that checks a lock. A failure is final, so it counts whatever else was not checked.
+    pub fn of(as_expected: bool, has_gap: bool) -> ExitStatus {
+        match (as_expected, has_gap) {
             (false, _) => ExitStatus::Failed,
-            (true, true) => ExitStatus::Truncated,
+            (true, true) => ExitStatus::Incomplete,
             (true, false) => ExitStatus::Success,
         }
     }
@@ -39,7 +40,13 @@ impl ExitStatus {
     /// The status of two checks together.
     pub fn and(self, other: ExitStatus) -> ExitStatus {
         let both = [self, other];
-        ExitStatus::of(!both.contains(&ExitStatus::Failed), both.contains(&ExitStatus::Truncated))
+        ExitStatus::of(!both.contains(&ExitStatus::Failed), both.contains(&ExitStatus::Incomplete))
+    }
+}
+
+impl From<Status> for ExitStatus {
+    fn from(status: Status) -> ExitStatus {
+        ExitStatus::of(status != Status::Fails, status != Status::Passes)
     }
 }
 
@@ -129,7 +136,7 @@ pub fn code(result: Result<ExitStatus, Failure>) -> ExitCode {
     let code = match result {
         Ok(ExitStatus::Success) => 0,
         Ok(ExitStatus::Failed) => 1,
-        Ok(ExitStatus::Truncated) => 3,
+        Ok(ExitStatus::Incomplete) => 3,
         Ok(ExitStatus::Unsuitable) => 5,
         Err(failure) => {
             let text = failure.to_string();

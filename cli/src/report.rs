@@ -207,7 +207,7 @@ impl From<ExitStatus> for Level {
     fn from(status: ExitStatus) -> Level {
         match status {
             ExitStatus::Success => Level::Ok,
-            ExitStatus::Truncated => Level::Warning,
+            ExitStatus::Incomplete => Level::Warning,
             ExitStatus::Failed | ExitStatus::Unsuitable => Level::Error,
         }
     }

@@ -258,9 +258,6 @@ impl<'a> Question<'a> {
     }
 
     fn why_untested(&self) -> String {
-        if self.asked.contains(Property::WorkExclusion) {
-            return "the file does not say when the work ends; set lifecycle.work_ends".to_owned();
-        }
         format!(
             "no search of this description looks for {}; `leasehold explain {0}` names the commands \
              that do",

@@ -13,7 +13,7 @@ use leasehold_world::{
 use serde::Serialize;
 
 use crate::description::{
-    Description, Fault, InvalidFile, Policy, Search, Severity, TickMapping, ends_holder_in_between,
+    Caution, Description, Fault, InvalidFile, Policy, Search, Severity, TickMapping,
     format_duration,
 };
 use crate::{CaseReport, Unseen};
@@ -34,6 +34,8 @@ pub enum Status {
     /// Not everything was searched, or not yet.
     #[default]
     Incomplete,
+    /// No violation is an error, but the file says something that is unconfirmed, or that no search covers.
+    PartlyChecked,
     /// Everything was searched, and no violation is an error.
     Passes,
 }
@@ -69,8 +71,6 @@ pub struct Violation {
     pub remedy: String,
     /// `None` if it is harmless, or if the search for the trace was stopped.
     pub trace: Option<Trace>,
-    /// Whether the file makes it an error, whatever causes it.
-    pub(crate) is_denied: bool,
 }
 
 impl Violation {
@@ -88,7 +88,6 @@ impl Violation {
             sentence: crate::description::sentence(property, named, scope),
             remedy: crate::description::remedy(property, named, scope, trace.as_ref(), policy),
             trace,
-            is_denied: policy.denied.contains(&property),
         }
     }
 
@@ -135,6 +134,8 @@ pub struct Verdict {
     is_failed_by_clocks: bool,
     /// The errors that the real program has shown, and that no search can.
     pub known_errors: Vec<LockFailure>,
+    /// See [`Description::gaps`].
+    pub gaps: Vec<Caution>,
     /// The properties that are violated in ticks, but in no run that was found with the real durations.
     pub(crate) undecided: PropertySet,
 }
@@ -168,9 +169,12 @@ impl Verdict {
     pub fn add(&mut self, violation: Violation) {
         if self.violations.iter().all(|it| it.property != violation.property) {
             self.violations.push(violation);
-            self.rate_holder_in_between();
             self.violations.sort_by_key(|&Violation { severity, property, .. }| {
-                (severity, property != Property::NoStrayMessage, !property.harms_users(), property)
+                // These two mostly follow from work that outlasts its lease, which explains them best.
+                let is_consequence =
+                    matches!(property, Property::Continuity | Property::TimelyGrant);
+                let is_issue_158 = property == Property::NoStrayMessage;
+                (severity, !is_issue_158, is_consequence, !property.harms_users(), property)
             });
         }
     }
@@ -198,19 +202,6 @@ impl Verdict {
         }
     }
 
-    /// A holder in between is an error of its own only if real clients show it, and no other error's remedy ends it.
-    fn rate_holder_in_between(&mut self) {
-        let errors = self.violations.iter_mut().filter(|it| it.severity == Severity::Error);
-        let (own, others): (Vec<_>, Vec<_>) =
-            errors.partition(|it| it.property == Property::Continuity);
-        let is_remedied = others.iter().any(|other| ends_holder_in_between(&other.remedy));
-        for violation in
-            own.into_iter().filter(|it| !it.is_denied && (is_remedied || it.possible_only))
-        {
-            violation.severity = Severity::Warning;
-        }
-    }
-
     /// Keeps a simulation from passing if there is something that its seeds have not shown.
     pub fn require_seen(&mut self, unseen: &[String]) {
         let clocks =
@@ -223,8 +214,9 @@ impl Verdict {
         }
     }
 
-    /// Fails the check if the real program has shown an error that no field can state.
-    pub fn add_known_errors(&mut self, description: &Description) {
+    /// Adds what the file says beyond the model: its gaps, and the errors of the real program that no field can state.
+    pub fn add_reservations(&mut self, description: &Description) {
+        self.gaps = description.gaps();
         self.known_errors = description.known_errors();
         self.unchecked.extend(self.known_errors.iter().map(|failure| {
             format!(
@@ -238,7 +230,15 @@ impl Verdict {
     /// The verdict, if nothing more is searched.
     pub fn status(&self) -> Status {
         let has_error = self.violations.iter().any(|it| it.severity == Severity::Error);
-        Status::of(has_error || !self.known_errors.is_empty(), &self.unchecked, self.truncated)
+        let has_failed = has_error || !self.known_errors.is_empty();
+        match Status::of(has_failed, &self.unchecked, self.truncated) {
+            Status::Passes if !self.gaps.is_empty() => Status::PartlyChecked,
+            status @ (Status::Fails
+            | Status::NotChecked
+            | Status::Incomplete
+            | Status::PartlyChecked
+            | Status::Passes) => status,
+        }
     }
 
     /// A sentence for each failure that the policy denies, but that was not tested.

@@ -47,7 +47,7 @@ pub(crate) fn run(limits: &Limits, folder: &Path) -> Result<ExitStatus, Failure>
         if counts { outcome.status() } else { ExitStatus::Success }
     });
     Ok(statuses.fold(
-        if is_truncated { ExitStatus::Truncated } else { ExitStatus::Success },
+        if is_truncated { ExitStatus::Incomplete } else { ExitStatus::Success },
         ExitStatus::and,
     ))
 }

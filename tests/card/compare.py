@@ -170,8 +170,13 @@ def usage_problems(row: Row, tested: dict[str, Any]) -> Iterator[str]:
     confirmed = sorted({name for finding in findings for name in finding["confirmed"]})
     if sorted(row.confirmed) != confirmed:
         yield f"usages.toml should have: confirmed = {json.dumps(confirmed)}"
-    if row.name == RECIPE and not tested["passed"]:
+    if row.name == RECIPE and not has_no_error(tested):
         yield f"the recipe does not pass: {tested['summary']}"
+
+
+def has_no_error(tested: dict[str, Any]) -> bool:
+    """No run can observe every field of a description, so a true one may be only partly checked."""
+    return str(tested["summary"]).startswith(("Passed", "Partly checked"))
 
 
 def claim_problems(row: Row, tested: dict[str, Any]) -> Iterator[str]:
@@ -179,7 +184,7 @@ def claim_problems(row: Row, tested: dict[str, Any]) -> Iterator[str]:
     untrue = [name for name, standing in standings.items() if standing == "contradicted"]
     if untrue != row.untrue:
         yield f"test contradicts {untrue}, and not {row.untrue}"
-    if tested["passed"] == bool(row.untrue):
+    if has_no_error(tested) == bool(row.untrue):
         yield f"the verdict is wrong: {tested['summary']}"
     if not row.untrue and standings[row.observed] != "observed":
         yield f"{row.observed} is {standings[row.observed].replace('_', ' ')}"

@@ -162,7 +162,7 @@ def diagnose(program: Path, run: Path, form: str) -> Diagnosis:
         # The program has reached no server.
         or not any("[0 reply]" in log.read_text() for log in (run / "raw").iterdir())
     )
-    if ended.returncode not in (0, 1) and not is_empty:
+    if ended.returncode not in (0, 1, 3) and not is_empty:
         raise CardError(f"diagnose failed on {run / form} with {ended.returncode}\n{ended.stderr}")
     report = {"findings": []} if is_empty else json.loads(ended.stdout)
     truth = json.loads((run / "truth.json").read_text())

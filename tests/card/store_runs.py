@@ -67,7 +67,7 @@ def record(program: Path, options: list[str], command: list[str], file: Path) ->
     with tempfile.TemporaryDirectory() as folder:
         words = [str(program), "test", "--json", "--keep-logs", "logs", *options, "--", *command]
         ended = subprocess.run(words, cwd=folder, stdout=subprocess.PIPE, text=True, check=False)
-        if ended.returncode not in (0, 1):
+        if ended.returncode not in (0, 1) and "Partly checked" not in ended.stdout:
             raise SystemExit(f"{file.name}: the test has ended with exit code {ended.returncode}")
         file.write_bytes(packed(options, ended.stdout, Path(folder, "logs")))
 

@@ -124,7 +124,8 @@ def score(program: Path, pair: Pair, env: dict[str, str], compares: bool) -> lis
             command = [*test, "--replay", str(plan), *pair.arguments()]
             code = run(command, variables, folder / "replay").code
             line += f"; replay {time.monotonic() - began:.1f} s, exit {code}"
-            is_right &= code == (1 if variant == "buggy" else 0)
+            # Without a lock, a fix has no control, and so is only partly checked.
+            is_right &= code in ((1,) if variant == "buggy" else (0, outcome.code))
         elif pair.has_bug:
             line += "; no plan to replay"
         print(f"{'right' if is_right else 'WRONG'} {pair.name:8} {variant} {line}", flush=True)

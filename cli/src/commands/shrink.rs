@@ -102,7 +102,7 @@ pub(crate) fn run(args: &ShrinkArgs) -> Result<ExitStatus, Failure> {
         args.source.print_reminder();
         findings.hint(explained).into_iter().for_each(print_line);
     }
-    Ok(if shrunk.finished { ExitStatus::Success } else { ExitStatus::Truncated })
+    Ok(if shrunk.finished { ExitStatus::Success } else { ExitStatus::Incomplete })
 }
 
 /// Shrinks `trace` until nothing more can be removed, or until --attempts or Ctrl-C stops it.

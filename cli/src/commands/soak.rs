@@ -74,7 +74,7 @@ pub fn run_soak(args: &SoakArgs) -> Result<(ExitStatus, String), Failure> {
     report.print(args.json)?;
     let status = match () {
         () if !result.is_correct() => ExitStatus::Failed,
-        () if !result.complete => ExitStatus::Truncated,
+        () if !result.complete => ExitStatus::Incomplete,
         () if !result.is_meaningful() => ExitStatus::Failed,
         () => ExitStatus::Success,
     };

@@ -17,10 +17,10 @@ pub(super) struct Topic {
 
 /// The exit codes of all commands but `run` and `status`.
 pub(super) const EXIT_CODES: &[(&str, &str)] = &[
-    ("0", "no failure was found"),
-    ("1", "a failure was found, or nothing was checked"),
+    ("0", "the lock was checked, and no failure was found"),
+    ("1", "a failure was found"),
     ("2", "an argument or a file is invalid"),
-    ("3", "stopped before the end, with no failure so far; the result is marked TRUNCATED"),
+    ("3", "no failure was found, but not everything was checked; the last lines say what to do"),
     ("4", "a file or the output could not be read or written, or a server could not be used"),
     ("5", "only `doctor`: the servers are not suitable for locks"),
 ];
@@ -92,11 +92,14 @@ pub(super) const TOPICS: &[Topic] = &[
             ("0", "no error was found; there may be warnings"),
             (
                 "1",
-                "an error was found, nothing was checked, a failure of --require was not checked, or \
+                "an error was found, a failure of --require was not checked, or \
                  the description is untrue or fails `check`",
             ),
             ("2", "an argument, plan or description is invalid, or the command cannot be run"),
-            ("3", "a result is inconclusive, or the test was interrupted"),
+            (
+                "3",
+                "the program was only partly checked or not at all, a result is inconclusive, or the test was interrupted",
+            ),
             ("4", "there is no server, a port is in use, or a file cannot be written"),
         ],
     },
@@ -129,15 +132,17 @@ pub(super) const TOPICS: &[Topic] = &[
              servers run until Ctrl-C, SIGTERM or --for, and then print who has held which lock.",
         ],
         exit_codes: &[
-            ("0", "no error was found; without --seeds, also if no lock was seen"),
+            ("0", "no error was found; there may be warnings"),
             (
                 "1",
-                "two holders without a FAKE command, a renewal after the release, a release of \
-                   another's lock, a command on a lock that these servers lack, or the command failed \
-                   or timed out; with --seeds also a lost lease, no lock or no fault",
+                "a lock was lost, had two holders or was renewed after its release, or the command \
+                   failed or timed out",
             ),
             ("2", "an argument is invalid, or the command cannot be run"),
-            ("3", "the command was interrupted before any error"),
+            (
+                "3",
+                "no error, but no lock was seen, a fault was never injected, a command on a lock is not understood, or the command was interrupted",
+            ),
             ("4", "a port is in use, or a file cannot be written"),
         ],
     },
@@ -160,16 +165,19 @@ pub(super) const TOPICS: &[Topic] = &[
             PASSWORD,
         ],
         exit_codes: &[
+            ("0", "no error, apart from those of --allow; there may be warnings"),
             (
-                "0",
-                "no error, apart from those of --allow; also for warnings, and if no locks were seen",
+                "1",
+                "a lock was lost, had a second holder, was renewed after its release, or is blocked for good",
             ),
-            ("1", "a lock was lost, had a second holder, or was renewed after its release"),
             (
                 "2",
                 "an argument is invalid, no command could be read, or --description found no lock",
             ),
-            ("3", "no error, but the capture was cut short; also for the logs that it has saved"),
+            (
+                "3",
+                "no error, but no lease was seen, a failure may be hidden, or the capture was cut short",
+            ),
             ("4", "a file could not be read or written, or a server could not be captured"),
         ],
     },
@@ -246,12 +254,13 @@ pub(super) const TOPICS: &[Topic] = &[
             ("0", "no failure was found; without FILE, every result is as expected"),
             (
                 "1",
-                "a failure was found, even if the search was then stopped; a built-in result has \
-                   changed; or nothing was checked, because no client got the lock, no renewal \
-                   succeeded or a fault never happened",
+                "a failure was found, even if the search was then stopped; or a built-in result has changed",
             ),
             INVALID_FILE,
-            ("3", "stopped by Ctrl-C, --timeout or --memory, with no failure so far"),
+            (
+                "3",
+                "no failure, but the file is only partly checked; no client got the lock, no renewal succeeded or a fault never happened; or Ctrl-C, --timeout or --memory stopped the search",
+            ),
             FILE_ERROR,
         ],
     },
@@ -270,11 +279,11 @@ pub(super) const TOPICS: &[Topic] = &[
         ],
         exit_codes: &[
             ("0", "no run has failed"),
-            ("1", "a run has failed, or the runs did not cover what they should (NOT COVERED)"),
+            ("1", "a run has failed"),
             INVALID_FILE,
             (
                 "3",
-                "interrupted, or --for ended it before the last of --seeds, with no failure so far",
+                "no failure, but the runs did not cover what they should, the file is only partly checked, or Ctrl-C or --for ended them before the last of --seeds",
             ),
             FILE_ERROR,
         ],
@@ -312,7 +321,10 @@ pub(super) const TOPICS: &[Topic] = &[
                 "2",
                 "a part is given twice, or the parts differ in command, options, description or build",
             ),
-            ("3", "a part is missing or empty, or was interrupted"),
+            (
+                "3",
+                "a part is missing or empty or was interrupted, or the lock is only partly checked",
+            ),
             FILE_ERROR,
         ],
     },
@@ -340,9 +352,12 @@ pub(super) const TOPICS: &[Topic] = &[
                 "0",
                 "the run or the search has no failure, or none that is an error for --description",
             ),
-            ("1", "the run has a failure, or the search could not look for it"),
+            ("1", "the run has a failure"),
             INVALID_FILE,
-            ("3", "the search was stopped by Ctrl-C, `--timeout` or a lack of memory"),
+            (
+                "3",
+                "the search could not look for it, the file is only partly checked, or Ctrl-C, `--timeout` or a lack of memory stopped the search",
+            ),
             FILE_ERROR,
         ],
     },
@@ -387,6 +402,10 @@ pub(super) const TOPICS: &[Topic] = &[
         exit_codes: &[
             ("0", "the servers are suitable for locks, perhaps with warnings"),
             INVALID,
+            (
+                "3",
+                "no error, but the user may not take the trial lock, or see whether the servers evict keys",
+            ),
             (
                 "5",
                 "not suitable: a server is unreachable, listed twice or a replica, has \

@@ -206,13 +206,20 @@ pub(crate) fn by_cause<T>(
         let (severity, named) = key(&finding);
         let group = groups
             .iter_mut()
-            .find(|(first, group)| key(first).0 == severity && group[0].root() == named.root());
+            .find(|(first, group)| key(first).0 == severity && shares_fix(group[0], named));
         match group {
             Some((_, group)) => group.push(named),
             None => groups.push((finding, vec![named])),
         }
     }
     groups
+}
+
+/// Work that ends with its lease never starts late, and never goes on after another holder.
+fn shares_fix(one: Named, other: Named) -> bool {
+    use LockFailure::{HolderInBetween, StartsAfterExpiry, WorksAfterExpiry, WorksAfterPause};
+    let late_work = [WorksAfterExpiry, WorksAfterPause, StartsAfterExpiry, HolderInBetween];
+    one.root() == other.root() || [one, other].iter().all(|it| late_work.contains(&it.root()))
 }
 
 /// For failures with one cause, of which the first is shown: a sentence that names the others.

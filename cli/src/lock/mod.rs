@@ -17,7 +17,6 @@ use leasehold_world::{Property, Scope};
 pub use finding::Finding;
 pub(crate) use finding::{by_cause, property_word, same_cause};
 pub use outcome::Outcome;
-pub(crate) use outcome::pass_word;
 pub(crate) use settings::SettingsFile;
 pub(crate) use story::{lanes, story};
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use leasehold_model::description::{Caution, Description, Library, Lines, Policy, Severity};
 use leasehold_model::verdict::{Status, Verdict, fewer_servers, summary};
-use leasehold_world::{LockFailure, Property, PropertySet, counted};
+use leasehold_world::{LockFailure, PropertySet, counted};
 use serde::Serialize;
 
 use super::{DEFAULT_FOLDER, Finding, by_cause};
@@ -30,6 +30,8 @@ pub struct Outcome {
     pub(super) assumption: Option<Caution>,
     /// What else the verdict does not cover, although it can harm the lock.
     pub(super) cautions: Vec<Caution>,
+    /// The names of the cautions that keep it from passing.
+    pub(super) gaps: Vec<String>,
     /// The cautions and the assumption that the file accepts.
     pub(super) allowed_cautions: Vec<Caution>,
     /// The fields that have their unsafe value only because `init` could not observe them.
@@ -63,9 +65,9 @@ pub struct Outcome {
     #[serde(skip)]
     is_home_made: bool,
     #[serde(skip)]
-    has_assumptions: bool,
+    has_assumed_values: bool,
     #[serde(skip)]
-    has_gaps: bool,
+    has_uncovered_claims: bool,
 }
 
 impl Outcome {
@@ -77,6 +79,13 @@ impl Outcome {
             passed,
             findings: violations.map(|it| Finding::new(it, policy, lines)).collect(),
             unchecked: verdict.unchecked.clone(),
+            gaps: verdict
+                .gaps
+                .iter()
+                .map(Caution::id)
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .collect(),
             truncated: verdict.truncated,
             is_cut_short: verdict.is_cut_short,
             scope: verdict.idle_denials(policy),
@@ -91,12 +100,13 @@ impl Outcome {
     /// The caller names the file, and adds to the scope.
     pub(crate) fn of_description(verdict: &Verdict, description: &Description) -> Outcome {
         let mut outcome = Outcome {
-            has_assumptions: description.has_assumptions(),
+            has_assumed_values: description.has_assumed_values()
+                || description.assumes_end_of_work(),
             lock: summary(description),
             assumption: description.assumption(),
             cautions: description.cautions(),
             allowed_cautions: description.allowed_cautions(),
-            has_gaps: description.has_gaps(),
+            has_uncovered_claims: description.has_uncovered_claims(),
             not_observed: description.not_observed.clone(),
             guesses: description
                 .guesses()
@@ -120,11 +130,7 @@ impl Outcome {
     }
 
     pub fn status(&self) -> ExitStatus {
-        match self.status {
-            Status::Fails | Status::NotChecked => ExitStatus::Failed,
-            Status::Incomplete => ExitStatus::Truncated,
-            Status::Passes => ExitStatus::Success,
-        }
+        self.status.into()
     }
 
     /// The verdict in a word.
@@ -133,7 +139,8 @@ impl Outcome {
             Status::Fails => coloured(Level::Error, "FAILS"),
             Status::NotChecked => coloured(Level::Error, "NOT CHECKED"),
             Status::Incomplete => coloured(Level::Warning, "TRUNCATED"),
-            Status::Passes => pass_word(self.has_assumptions),
+            Status::PartlyChecked => coloured(Level::Warning, "partly checked"),
+            Status::Passes => coloured(Level::Ok, "passes"),
         }
     }
 
@@ -178,14 +185,14 @@ impl Outcome {
         } else {
             self.add_cautions(report);
         }
-        if self.status() == ExitStatus::Truncated {
+        if self.status == Status::Incomplete {
             report.finding(
                 Level::Warning,
                 "TRUNCATED: stopped by Ctrl-C or a limit of time or memory, so violations may be missing",
                 "",
             );
         }
-        let is_brief = matches!(self.status, Status::Fails | Status::Passes) && !verbose;
+        let is_brief = !matches!(self.status, Status::NotChecked | Status::Incomplete) && !verbose;
         let scope = if is_brief { &self.short_scope } else { &self.scope };
         if has_only_errors {
             let servers =
@@ -224,9 +231,9 @@ impl Outcome {
             return;
         }
         let mut text = "no failure".to_owned();
-        if self.has_gaps {
+        if self.has_uncovered_claims {
             text += " in what was checked";
-        } else if self.has_assumptions {
+        } else if self.has_assumed_values {
             text += " if the assumed values are true";
         }
         if let warnings @ 1.. = self.with(Severity::Warning).count() {
@@ -242,10 +249,7 @@ impl Outcome {
         if self.with(Severity::Allowed).next().is_some() {
             return "an error that the file does not allow".to_owned();
         }
-        // Each of these warnings says that two clients can work under the lock.
-        let shares_lock =
-            |it: &Finding| matches!(it.property, Property::Continuity | Property::TimelyGrant);
-        if self.has_gaps || self.findings.iter().any(shares_lock) {
+        if self.has_uncovered_claims {
             return "an error".to_owned();
         }
         let claims = [
@@ -269,7 +273,16 @@ impl Outcome {
     /// Ends a report with the files that do not pass, their errors, and the commands for the first of those, because a
     /// terminal and the log of a job show the end.
     pub(crate) fn add_ending<T: Serialize>(outcomes: &[&Outcome], report: &mut Report<T>) {
-        let failed = || outcomes.iter().filter(|it| !it.passed);
+        for outcome in outcomes.iter().filter(|it| it.status == Status::PartlyChecked) {
+            report.text(format!(
+                "{} {}: follow the warnings above, or accept them with allow = {:?} in [properties]",
+                printable(&outcome.file),
+                outcome.verdict(),
+                outcome.gaps
+            ));
+        }
+        let failed =
+            || outcomes.iter().filter(|it| !it.passed && it.status != Status::PartlyChecked);
         for outcome in failed().filter(|it| outcomes.len() > 1 || it.status == Status::Fails) {
             let groups = by_cause(&outcome.findings, |it| (it.severity, it.named));
             let leading =
@@ -303,15 +316,6 @@ impl Outcome {
     /// The failures that were looked for.
     pub(crate) fn looked_for(&self) -> BTreeSet<LockFailure> {
         self.properties.map(|property| property.for_real_clients().failure()).collect()
-    }
-}
-
-/// The verdict on a lock without an error.
-pub(crate) fn pass_word(has_assumptions: bool) -> String {
-    if has_assumptions {
-        coloured(Level::Warning, "partly checked")
-    } else {
-        coloured(Level::Ok, "passes")
     }
 }
 

@@ -56,6 +56,7 @@ impl Outcome {
             }
         }));
         let mut gaps = self.unchecked.clone();
+        gaps.extend(self.gaps.iter().map(|name| format!("partly checked: {name}")));
         gaps.extend(self.truncated.then(|| "stopped before the end".to_owned()));
         let result = if gaps.is_empty() { TestResult::Passed } else { TestResult::Error };
         cases.push(TestCase { result, message: gaps.join("; "), ..case("the check is complete") });

@@ -122,5 +122,5 @@ pub(crate) fn shrink_plan(
     if let Some(save) = save.filter(|_| !json) {
         print_line(format!("To replay it: leasehold replay {}", shell_word(save)));
     }
-    Ok(if finished { ExitStatus::Success } else { ExitStatus::Truncated })
+    Ok(if finished { ExitStatus::Success } else { ExitStatus::Incomplete })
 }

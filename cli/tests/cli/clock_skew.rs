@@ -4,7 +4,7 @@ use leasehold_model::description::{Description, Library};
 use serde_json::Value;
 use strum::VariantArray;
 
-use crate::own_lock::Folder;
+use crate::own_lock::{Folder, NEVER_PAUSED};
 use crate::workflow::safe;
 
 /// Asserts that both commands pass a lock with these clocks, or that both blame the clocks alone.
@@ -47,7 +47,7 @@ fn a_margin_covers_a_jump_up_to_its_own_size() {
     let folder = assert_verdict(&lock, "jump = '3s', margin = '3s'", false);
     folder.write("lock.toml", lock + "clocks = { jump = '3001ms', margin = '3s' }");
     folder.expect("check lock.toml", 1, "can expire 3.001s early; that is beyond the margin of 3s");
-    folder.expect("sim lock.toml", 1, "no seed hit that moment");
+    folder.expect("sim lock.toml", 3, "no seed hit that moment");
 }
 
 #[test]
@@ -55,10 +55,10 @@ fn a_margin_covers_a_jump_up_to_its_own_size() {
 fn max_hold_covers_a_jump_only_up_to_what_it_leaves_of_the_ttl() {
     let lock = safe(Library::Leasehold) + "nodes = 1\noptions.max_hold = '5s'\n";
     assert_verdict(&lock, "jump = '7s'", true);
-    let folder = assert_verdict(&lock, "jump = '2600ms'", false);
+    let folder = assert_verdict(&format!("{lock}{NEVER_PAUSED}"), "jump = '2600ms'", false);
     folder.expect("check lock.toml", 0, "within the margin of 2.6s that max_hold leaves");
     // It counts from the grant, which can come a timeout after the request, or after a pause.
-    for fields in ["clocks.jump = '3s'", "clocks.jump = '2s'\nfaults = ['pause']"] {
+    for fields in [&format!("{NEVER_PAUSED}clocks.jump = '3s'"), "clocks.jump = '2s'"] {
         folder.write("lock.toml", format!("{lock}{fields}"));
         folder.expect("check lock.toml", 1, "[clock_jumped]");
     }
@@ -69,11 +69,12 @@ const USING: &str = "library = 'rslock'\nnodes = 1\nttl = '8s'\noptions.tries = 
 #[test]
 #[ignore = "slow"]
 fn work_that_is_suspended_for_a_renewal_survives_a_small_skew() {
-    assert_verdict(USING, "jump = '300ms'", false);
-    assert_verdict(USING, "drift = '2%'", false);
-    assert_verdict(USING, "drift = '5%'", true);
+    let lock = format!("{USING}{NEVER_PAUSED}");
+    assert_verdict(&lock, "jump = '300ms'", false);
+    assert_verdict(&lock, "drift = '2%'", false);
+    assert_verdict(&lock, "drift = '5%'", true);
     // A pause or a late reply lets the work go on after its timer.
-    for field in ["faults = ['pause']", "timeouts.command = 'never'"] {
+    for field in ["", &format!("{NEVER_PAUSED}timeouts.command = 'never'")] {
         let text = format!("{USING}clocks.jump = '300ms'\n{field}");
         Folder::with("lock.toml", text).expect("check lock.toml", 1, "[clock_jumped]");
     }
@@ -82,14 +83,18 @@ fn work_that_is_suspended_for_a_renewal_survives_a_small_skew() {
 #[test]
 #[ignore = "slow"]
 fn a_margin_that_nobody_can_keep_does_not_count() {
-    let folder = assert_verdict(USING, "jump = '7s', margin = '4s'", true);
+    let folder =
+        assert_verdict(&format!("{USING}{NEVER_PAUSED}"), "jump = '7s', margin = '4s'", true);
     folder.write("lock.toml", format!("{USING}clocks = {{ jump = '3s', margin = '3s' }}"));
     folder.expect("check lock.toml", 1, "margin_not_kept");
     folder.expect("check lock.toml", 1, "LockManager::using cannot end the work earlier");
     folder.expect("explain margin_not_kept", 0, "allow = ");
     folder.write(
         "lock.toml",
-        format!("{USING}clocks.margin = '3s'\nproperties.allow = ['margin_not_kept']"),
+        format!(
+            "{USING}clocks.margin = '3s'\n{}",
+            NEVER_PAUSED.replace('[', "['margin_not_kept', ")
+        ),
     );
     folder.expect("check lock.toml", 0, "allowed by the file: clocks.margin does not count");
 }
@@ -103,7 +108,7 @@ fn the_advised_margin_is_accepted_and_passes() {
         ("15s", "ttl = \"32s\", max_ttl = \"32s\" in [options], margin = \"15s\" in [clocks]"),
     ] {
         let lock = "library = 'leasehold'\nnodes = 1\noptions.restart_guard = true\n";
-        let lock = format!("{lock}clocks.jump = '{jump}'\n");
+        let lock = format!("{lock}lifecycle.work_ends = 'at_expiry'\nclocks.jump = '{jump}'\n");
         let folder = Folder::with("lock.toml", format!("{lock}ttl = '8s'"));
         let remedy = &folder.json("check lock.toml", 1)["files"][0]["findings"][0]["remedy"];
         assert!(remedy.as_str().unwrap().ends_with(&format!(": {advice}")), "{remedy}");

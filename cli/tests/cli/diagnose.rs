@@ -184,9 +184,9 @@ fn many_causes_and_keys_fit_a_screen_unless_verbose() {
 fn no_locks_seen_is_said_with_the_remedy() {
     let log = Lease::new("mail:7", 0).acquire() + &plain(9, &["DEL", "mail:7"]);
     let folder = Folder::with(&[log]);
-    folder.expect("0.log", 0, &["no locks seen", "replica", "--key PATTERN: mail:* (1)"]);
-    assert_eq!(folder.json("0.log", 0)["verdict"], "no_locks_seen");
-    folder.expect("0.log --key mail:* --key post", 0, &["1 lease of 1 key", "any text): post"]);
+    folder.expect("0.log", 3, &["no locks seen", "replica", "--key PATTERN: mail:* (1)"]);
+    assert_eq!(folder.json("0.log", 3)["verdict"], "no_locks_seen");
+    folder.expect("0.log --key mail:* --key post", 3, &["1 lease of 1 key", "any text): post"]);
 }
 
 #[test]
@@ -216,10 +216,12 @@ fn every_limit_of_the_verdict_is_reported() {
     for (kind, logs) in cases {
         let folder = Folder::of_servers(logs);
         let files = ["0.log", "1.log", "2.log"][..logs.len()].join(" ");
-        let json = folder.json(&files, 0);
+        let is_gap = leasehold_history::GAPS.contains(&kind) || kind == "unknown_outcomes";
+        let code = if is_gap { 3 } else { 0 };
+        let json = folder.json(&files, code);
         let caveat = json["caveats"].as_array().unwrap().iter().find(|it| it["kind"] == kind);
         let text = caveat.unwrap_or_else(|| panic!("{kind}: {json}"))["text"].as_str().unwrap();
-        folder.expect(&format!("{files} --html page.html"), 0, &[text]);
+        folder.expect(&format!("{files} --html page.html"), code, &[text]);
         assert!(folder.read("page.html").contains(&*quick_xml::escape::escape(text)), "{kind}");
     }
 }
@@ -383,14 +385,14 @@ fn a_doubt_replaces_the_pass_and_has_a_field_of_its_own() {
             plain(1_000 * second, &["SET", "lock", &format!("0f8fad5bd9cb469f{second}"), "NX"])
         })
         .collect();
-    for (log, first_line, unexplained) in [
-        (stray, "1 unexplained command: ", json!(["release_without_grant"])),
-        (attempts, "1 stuck lock: ", json!([])),
+    for (log, code, first_line, unexplained) in [
+        (stray, 3, "1 unexplained command: ", json!(["release_without_grant"])),
+        (attempts, 1, "1 lock failure: ", json!([])),
     ] {
         let folder = Folder::with(&[log]);
-        let text = folder.run("0.log", 0);
+        let text = folder.run("0.log", code);
         assert!(text.starts_with(first_line) && !text.contains("no lock failure"), "{text}");
-        let document = folder.json("0.log", 0);
+        let document = folder.json("0.log", code);
         let reasons: Value = document["unexplained"]
             .as_array()
             .unwrap()
@@ -402,8 +404,14 @@ fn a_doubt_replaces_the_pass_and_has_a_field_of_its_own() {
 }
 
 #[test]
-fn the_second_line_says_that_a_lock_without_a_token_can_fail_unseen() {
+fn the_first_warning_says_that_a_lock_without_a_token_can_fail_unseen() {
     let log = plain(0, &["SET", "lock", "1", "NX", "PX", "2000"]) + &plain(10, &["DEL", "lock"]);
-    let text = Folder::with(&[log]).run("0.log", 0);
-    assert!(text.lines().nth(1).unwrap().contains("can fail without a trace"), "{text}");
+    let text = Folder::with(&[log]).run("0.log --allow no_trace", 0);
+    assert!(
+        text.lines()
+            .find(|line| line.starts_with("warning"))
+            .unwrap()
+            .contains("can fail without a trace"),
+        "{text}"
+    );
 }

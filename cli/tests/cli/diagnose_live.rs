@@ -213,8 +213,8 @@ fn values_are_saved_on_request_but_no_password() {
 #[test]
 fn an_idle_server_shows_no_traffic() {
     let server = Server::start();
-    assert_ends(&["--node", &server.url(), "--json"], 0, "\"records\": 0");
-    assert_ends(&["--node", &server.url()], 0, "CPU time");
+    assert_ends(&["--node", &server.url(), "--json"], 3, "\"records\": 0");
+    assert_ends(&["--node", &server.url()], 3, "CPU time");
 }
 
 #[test]
@@ -225,7 +225,7 @@ fn a_named_key_is_read_before_its_first_attempt() {
     await_polls(&server);
     run(&server, "SET nightly token-of-the-job NX");
     let verdict = capture.interrupt();
-    verdict.assert(3, &["no_ttl"], "nightly");
+    verdict.assert(1, &["no_ttl"], "nightly");
     assert_eq!(verdict.saved.matches("\"FOUND\"").count(), 2, "{}", verdict.saved);
 }
 

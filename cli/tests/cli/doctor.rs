@@ -424,7 +424,7 @@ fn missing_permissions_are_found() {
     assert!(code == 5 && errors[0].contains("refuses DEL"), "{errors:?}");
     // The user may only access some keys. --key tells whether the lock's key is one of them.
     let (code, errors, warned) = grant("~lock:* +@all", &[]);
-    assert_eq!((code, errors.len()), (0, 0), "{warned:?}");
+    assert_eq!((code, errors.len()), (3, 0), "{warned:?}");
     assert!(warned.iter().any(|text| text.contains("key")), "{warned:?}");
     let (code, _, warned) = grant("~lock:* +@all", &["--key", "lock:1"]);
     assert_eq!((code, warned.len()), (0, 0), "{warned:?}");

@@ -72,13 +72,15 @@ fn the_least_permissions_are_enough() {
     let server = Server::start();
     run(&server, "ACL SETUSER app on >secret ~shop:* +set +get +del +pexpire +eval");
     let url = format!("{}?user=app&pass=secret", server.url());
-    assert!(!doctor(&url, "", 0, "NO LOCK WAS TRIED").contains("Suitable"));
+    assert!(!doctor(&url, "", 3, "NOT CHECKED: whether a lock can be taken").contains("Suitable"));
     doctor(&url, "--prefix other:", 5, "may not access");
-    doctor(&url, "--key shop:1", 0, LOCKED);
-    doctor(&url, "--prefix shop:", 0, "`ACL SETUSER app +xadd`, and `~leasehold:fencing*`");
+    doctor(&url, "--key shop:1", 3, LOCKED);
+    doctor(&url, "--prefix shop:", 3, "`ACL SETUSER app +xadd`, and `~leasehold:fencing*`");
     run(&server, "ACL SETUSER app +xadd");
-    doctor(&url, "--prefix shop:", 0, "another --internal-prefix");
-    doctor(&url, "--prefix shop: --internal-prefix shop:", 0, "Fencing tokens would work");
+    doctor(&url, "--prefix shop:", 3, "another --internal-prefix");
+    doctor(&url, "--prefix shop: --internal-prefix shop:", 3, "Fencing tokens would work");
+    run(&server, "ACL SETUSER app +info");
+    doctor(&url, "--prefix shop: --internal-prefix shop:", 0, LOCKED);
     doctor(&url, "--internal-prefix=", 2, "prefix is empty");
     // A lock that could not be released is not taken.
     run(&server, "ACL SETUSER app -del");
@@ -279,7 +281,7 @@ fn the_advice_for_a_user_with_one_key_works() {
     run(&server, "ACL SETUSER app on >secret ~job +@all");
     let url = format!("{}?user=app&pass=secret", server.url());
     let advice = "ACL SETUSER app ~job:leasehold-doctor:*";
-    doctor(&url, "--key job --json", 0, advice);
+    doctor(&url, "--key job --json", 3, advice);
     run(&server, advice);
     doctor(&url, "--key job", 0, LOCKED);
 }

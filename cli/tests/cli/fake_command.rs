@@ -51,10 +51,10 @@ fn the_exit_code_is_the_verdict() {
     let expires = "acquire 10; sleep 0.05; release";
     for (options, script, code, says) in [
         (&[][..], "acquire; release; echo hello", 0, "hello\nPassed: 1 lease, only observed"),
-        (&[], "true", 0, "warning: no locks seen"),
+        (&[], "true", 3, "warning: no locks seen"),
         (&[], "acquire; release; exit 7", 1, "the command failed (exit status: 7)"),
         (&[], "kill -9 $$", 1, "SIGKILL"),
-        (&[], expires, 0, "warning: The lock expired before its holder came back. Nobody"),
+        (&[], expires, 1, "error: The lock expired before its holder came back. Nobody"),
         (
             &[seeds],
             expires,
@@ -62,14 +62,14 @@ fn the_exit_code_is_the_verdict() {
             "error: seed 0: The lock expired before its holder came back. Nobody",
         ),
         (&[seeds, "--allow=expired_nobody_holds"], expires, 0, "Passed after 2 seeds"),
-        (&[seeds], "true", 1, "error: seed 0: no locks seen"),
-        (&[seeds], "ask SET cache v NX; ask EXISTS cache", 1, "no locks seen"),
-        (&[seeds], "ask SET cache v NX; ask DEL cache", 1, "as in a cache"),
+        (&[seeds], "true", 3, "warning: seed 0: no locks seen"),
+        (&[seeds], "ask SET cache v NX; ask EXISTS cache", 3, "no locks seen"),
+        (&[seeds], "ask SET cache v NX; ask DEL cache", 3, "as in a cache"),
         (&[seeds], "ask SET lock v NX; ask DEL lock", 0, "Passed after 2 seeds"),
-        (&["--json"], "acquire", 0, "k of e40c292c is still stored"),
-        (&["--json", "--show-tokens"], "acquire", 0, "k of a is still stored"),
-        (&[seeds], "((LEASEHOLD_SEED)) || { acquire; release; }", 1, "seed 1: no locks seen"),
-        (&[seeds, "--fault=reset EVALSAH"], "acquire; release", 1, "no fault was injected"),
+        (&["--json"], "acquire", 3, "k of e40c292c is still stored"),
+        (&["--json", "--show-tokens"], "acquire", 3, "k of a is still stored"),
+        (&[seeds], "((LEASEHOLD_SEED)) || { acquire; release; }", 3, "seed 1: no locks seen"),
+        (&[seeds, "--fault=reset EVALSAH"], "acquire; release", 3, "no fault was injected"),
         (&[seeds], r"printf '\e[2J\xef\xbf\xbf'; false", 1, "    \\u001b[2J"),
         // The second run would find the key of the first.
         (&[seeds], "acquire; renew", 0, "Passed after 2 seeds: 2 leases, 2 injected faults"),
@@ -113,7 +113,7 @@ fn an_attempt_whose_reply_is_lost_is_no_lost_lease() {
     assert_report(
         &options,
         gives_up,
-        0,
+        3,
         &["warning: seed 0: The lock expired", "] 1 lease", "`leasehold test"],
     );
     let overruns = "acquire 20; sleep 0.2; release";
@@ -157,27 +157,27 @@ fn a_lock_on_a_sorted_set_does_not_pass_if_its_holders_are_not_understood() {
         r#"for token in first-holder-4711 other-holder-4712; do ask EVAL "{take}" 1 lock:z $token; done
         ask ZREM lock:z first-holder-4711; ask ZREM lock:z other-holder-4712"#
     );
-    assert_report(&["--key=lock:z"], &two_holders, 1, &["not understood", "Use real servers"]);
+    assert_report(&["--key=lock:z"], &two_holders, 3, &["not understood", "Use real servers"]);
 }
 
 #[test]
 #[ignore = "slow"]
-fn refused_commands_are_named_and_fail_if_they_concern_a_lock() {
+fn refused_commands_are_named_and_prevent_a_pass_if_they_concern_a_lock() {
     for (script, code, says) in [
-        ("acquire; ask DUMP k; release", 1, "lack DUMP, needed by the lock k"),
-        ("acquire; ask SET k a IFNE b; release", 1, "lack SET with IFNE, needed by the lock k"),
-        ("acquire; release; ask FCALL take 1 my:lock", 1, "lack FCALL, needed by the lock my:lock"),
-        (r#"acquire; ask EVAL "redis.pcall('dump', 'x')" 1 k; release"#, 1, "lack DUMP, needed"),
-        ("acquire; ask EVAL 'return cmsgpack.pack(1)' 1 k; release", 1, "lack cmsgpack, needed"),
-        ("acquire; ask EVAL 'redis.setresp(3)' 1 k; release", 1, "lack redis.setresp, needed"),
+        ("acquire; ask DUMP k; release", 3, "lack DUMP, needed by the lock k"),
+        ("acquire; ask SET k a IFNE b; release", 3, "lack SET with IFNE, needed by the lock k"),
+        ("acquire; release; ask FCALL take 1 my:lock", 3, "lack FCALL, needed by the lock my:lock"),
+        (r#"acquire; ask EVAL "redis.pcall('dump', 'x')" 1 k; release"#, 3, "lack DUMP, needed"),
+        ("acquire; ask EVAL 'return cmsgpack.pack(1)' 1 k; release", 3, "lack cmsgpack, needed"),
+        ("acquire; ask EVAL 'redis.setresp(3)' 1 k; release", 3, "lack redis.setresp, needed"),
         (
             r#"ask EVAL "redis.call('bitcount', KEYS[1])" 1 k"#,
-            1,
+            3,
             "lack BITCOUNT, needed by a script",
         ),
-        ("ask GETBIT k 0", 0, "warning: the simulated servers lack GETBIT"),
+        ("ask GETBIT k 0", 3, "warning: the simulated servers lack GETBIT"),
         ("acquire; ask PFADD tags lock; release", 0, "warning: the simulated servers lack PFADD"),
-        ("ask CLIENT TRACKING ON; ask CLIENT PAUSE 1", 0, "CLIENT PAUSE, CLIENT TRACKING without"),
+        ("ask CLIENT TRACKING ON; ask CLIENT PAUSE 1", 3, "CLIENT PAUSE, CLIENT TRACKING without"),
     ] {
         let report = assert_report(&[], script, code, &[says, "Use real servers: `leasehold test"]);
         assert!(!report.contains("run code that takes a lock"), "{report}");
@@ -207,19 +207,19 @@ fn the_manual_lists_exactly_the_commands_that_exist() {
 fn key_patterns_say_what_is_a_lock() {
     let plain = "ask SET job:1 v NX PX 60000; ask DEL job:1";
     let seeds = "--seeds=0..1";
-    assert_report(&[seeds], plain, 1, &["name them with --key"]);
+    assert_report(&[seeds], plain, 3, &["name them with --key"]);
     assert_report(&[seeds, "--key=job:*"], plain, 0, &["1 lease, 1 injected fault"]);
     let others = format!("{plain}; acquire; release; renew; ask HKEYS my:lock");
     assert_report(&[seeds, "--key=job:?"], &others, 0, &["1 lease, 1 injected fault"]);
-    assert_report(&[seeds, "--key=job"], plain, 1, &["matches --key", "--key job --"]);
+    assert_report(&[seeds, "--key=job"], plain, 3, &["matches --key"]);
 }
 
 #[test]
 fn a_run_without_locks_does_not_say_that_it_passed() {
     for script in ["true", "ask SET cache v NX; ask DEL cache"] {
         let ended = fake(&[], script);
-        assert!(ended.code == 0 && ended.stdout.starts_with("Nothing checked: "), "{ended:?}");
-        assert_eq!(json(&fake(&["--json"], script))["passed"], true);
+        assert!(ended.code == 3 && ended.stdout.starts_with("Nothing checked: "), "{ended:?}");
+        assert_eq!(json(&fake(&["--json"], script))["passed"], false);
     }
 }
 

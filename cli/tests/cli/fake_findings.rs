@@ -100,15 +100,17 @@ fn clean_ups_counters_and_caches_are_no_second_holders() {
         "a0 SET page old NX EX 600; b0 SET page new EX 600",
         "a0 acquire a; b0 MULTI; b0 SETNX k b; b0 EXPIRE k 600; b0 EXEC; a0 release a",
     ] {
-        assert_says(&["--nodes=1", "--json"], steps, 0, "\"overlaps\": []");
+        // Where there is no lock, nothing is checked.
+        let code = if steps.contains("acquire") { 0 } else { 3 };
+        assert_says(&["--nodes=1", "--json"], steps, code, "\"overlaps\": []");
     }
 }
 
 #[test]
-fn a_destroyed_lease_is_only_an_error_with_a_second_holder() {
+fn a_destroyed_lease_is_an_error_unless_its_cause_is_allowed() {
     for destroy in ["FLUSHDB", "DEL k", "SET k other"] {
         let steps = format!("a0 acquire a; b0 {destroy}; a0 release a");
-        assert_says(&["--nodes=1"], &steps, 0, "] 1 lease of k: ");
+        assert_says(&["--nodes=1"], &steps, 1, "] 1 lease of k: ");
     }
     let steps = "a0 acquire a; b0 FLUSHDB; b0 acquire b; a0 renew a";
     for says in
@@ -117,6 +119,25 @@ fn a_destroyed_lease_is_only_an_error_with_a_second_holder() {
         assert_says(&["--nodes=1"], steps, 1, says);
     }
     assert_says(&["--nodes=1", "--allow=flushed"], steps, 0, "note: Two clients held");
+}
+
+#[test]
+fn two_holders_after_a_fault_fail_until_its_cause_is_allowed() {
+    for (fault, cause) in [
+        ("JUMP 1h", "clock_jumped"),
+        ("AMNESIA 0", "restarted_empty"),
+        ("FAILOVER 0", "restarted_empty"),
+    ] {
+        let steps = format!("a0 acquire a; c0 FAKE {fault}; b0 acquire b; b0 release b");
+        assert_says(&["--nodes=1"], &steps, 1, &format!("[{cause}]"));
+        assert_says(&["--nodes=1", "--allow", cause], &steps, 0, "note: Two clients held");
+    }
+}
+
+#[test]
+fn a_clean_up_after_a_fault_that_keeps_the_keys_gives_no_two_holders() {
+    let steps = "a0 acquire a; c0 FAKE CRASH 0; d0 FLUSHALL; b0 acquire b; b0 release b";
+    assert_says(&["--nodes=1"], steps, 0, "2 leases");
 }
 
 #[test]
@@ -136,8 +157,8 @@ fn a_client_of_one_node_among_many_is_followed() {
 #[test]
 fn a_fault_that_never_happens_is_reported() {
     let steps = "a0 acquire a; a0 release a";
-    assert_says(&["--fault=reset EVALSAH"], steps, 0, "'reset EVALSAH' matched no request");
-    assert_says(&["--fault=reset SET #9"], steps, 0, "matched 1 request, but was never injected");
+    assert_says(&["--fault=reset EVALSAH"], steps, 3, "'reset EVALSAH' matched no request");
+    assert_says(&["--fault=reset SET #9"], steps, 3, "matched 1 request, but was never injected");
 }
 
 #[test]

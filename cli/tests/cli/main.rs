@@ -24,6 +24,7 @@ mod doctor;
 mod doctor_advice;
 #[cfg(feature = "servers")]
 mod doctor_lock;
+mod exit_codes;
 #[cfg(feature = "servers")]
 mod explain;
 #[cfg(unix)]

@@ -32,15 +32,15 @@ fn a_failure_has_a_fix_for_each_error_and_leaves_the_method_to_verbose() {
 #[ignore = "slow"]
 fn a_pass_names_the_faults_that_were_not_checked() {
     let said = |faults: &str| {
-        let lock = format!("library = 'leasehold'\nnodes = 1\nttl = '8s'\nfaults = [{faults}]\n");
+        let lock = format!(
+            "library = 'leasehold'\nnodes = 1\nttl = '8s'\nlifecycle.work_ends = 'at_expiry'\nfaults = [{faults}]\n"
+        );
         let output = Folder::with("lock.toml", &lock).run("check lock.toml", 0);
         output.split_whitespace().collect::<Vec<_>>().join(" ")
     };
-    let (without, with) = (said(""), said("'pause', 'crash'"));
+    let (without, with) = (said(""), said("'crash'"));
     assert!(
-        without.contains(
-            "Faults not checked: pause, crash, amnesia, failover, cancelled_acquisition."
-        ),
+        without.contains("Faults not checked: crash, amnesia, failover, cancelled_acquisition."),
         "{without}"
     );
     assert!(
@@ -126,7 +126,7 @@ fn a_test_that_has_failed_passes_after_its_fix() {
 #[test]
 #[ignore = "slow"]
 fn a_test_that_was_not_decided_is_skipped() {
-    let tests = junit("check", &RACY.replace(", work_ends = 'never'", ""), 1);
-    // The first is only assumed, and the searches for the second end early.
-    assert_eq!([&tests["works_after_expiry"], &tests["key_outlives_ttl"]], ["skipped"; 2]);
+    let tests = junit("check", RACY, 1);
+    // The searches for this failure end early.
+    assert_eq!(tests["key_outlives_ttl"], "skipped");
 }

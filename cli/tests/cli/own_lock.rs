@@ -11,6 +11,10 @@ use serde_json::Value;
 use strum::VariantArray;
 use tempfile::TempDir;
 
+/// Accepts the failures of every lock whose work ends only when a renewal fails.
+pub(crate) const NEVER_PAUSED: &str =
+    "properties.allow = ['works_after_pause', 'holder_in_between']\n";
+
 const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
 
 fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
@@ -117,27 +121,6 @@ fn the_recipe_has_two_holders_without_any_of_its_parts() {
 
 #[test]
 #[ignore = "slow"]
-fn the_line_after_the_verdict_names_an_assumed_end_of_the_work() {
-    let folder =
-        Folder::with("lock.toml", "library = 'redis-py'\nttl = '20ms'\nrenew_every = 'never'");
-    for command in ["check", "sim"] {
-        let output = folder.run(&format!("{command} lock.toml"), 0);
-        let (verdict, rest) = output.split_once('\n').unwrap();
-        let warning = rest.split("\nwarning").next().unwrap();
-        assert!(
-            verdict.contains("partly checked") && warning.starts_with("warning: assumed"),
-            "{output}"
-        );
-        assert!(
-            warning.contains("two holders") && warning.contains("lifecycle.work_ends"),
-            "{output}"
-        );
-    }
-    assert!(!Folder::with("lock.toml", fix()).run("check lock.toml", 0).contains("assumed"));
-}
-
-#[test]
-#[ignore = "slow"]
 fn the_simulator_agrees_with_the_checker_on_every_usage() {
     let table = include_str!("../../../reports/library_verdicts.md");
     for usage in Usage::all() {
@@ -162,7 +145,7 @@ fn a_shrunk_trace_keeps_its_clocks_and_its_renewer() {
     let text =
         "library = 'go-redsync'\nttl = '8s'\nrenew_every = '2s'\nlifecycle.work_ends = 'never'";
     let folder = Folder::with("lock.toml", text);
-    let result = folder.json("sim lock.toml --seeds 700..800", 1);
+    let result = folder.json("sim lock.toml", 1);
     for failure in ["two_holders", "works_after_expiry"] {
         let mut findings = result["findings"].as_array().unwrap().iter();
         let finding = findings.find(|finding| finding["failure"] == failure).unwrap();
@@ -179,7 +162,7 @@ fn what_was_not_tried_does_not_pass() {
         ("sim --profile stall", 2, "it needs a lifecycle with a renewer task"),
         ("sim --profile reset --transport pooled", 2, "it needs --transport fifo"),
         ("sim --profile restart --lifecycle sleep", 2, "it needs --lifecycle joined"),
-        ("sim --profile crash --seeds 1..2", 1, "NOT COVERED: crash"),
+        ("sim --profile crash --seeds 1..2", 3, "NOT COVERED: crash"),
         ("sim --seeds 0..100000000 --for 1ms", 3, "TRUNCATED"),
         ("sim --mutant adopt-on-trust --seeds 0..50", 2, "--profile handover"),
         (
@@ -187,7 +170,7 @@ fn what_was_not_tried_does_not_pass() {
             2,
             "may never reach it",
         ),
-        ("check mutant.json", 1, "may never reach the mutant"),
+        ("check mutant.json", 3, "may never reach the mutant"),
     ] {
         folder.expect(line, code, words);
     }
@@ -311,11 +294,12 @@ fn a_check_that_checked_nothing_does_not_pass() {
         (r#""lifecycle": "detached""#, "lock already taken"),
     ] {
         let folder = Folder::with("mine.json", format!(r#"{{"ttl": 4, {settings}}}"#));
+        let code = if settings.contains("detached") { 1 } else { 3 };
         folder.expect("check --settings mine.json", 1, reason);
-        folder.expect("check mine.json", 1, reason);
+        folder.expect("check mine.json", code, reason);
     }
     let folder = Folder::with("lock.toml", fix());
-    folder.expect("sim lock.toml --seeds 0..1", 1, "NOT CHECKED");
+    folder.expect("sim lock.toml --seeds 0..1", 3, "NOT CHECKED");
     folder.expect("sim lock.toml --seeds 0..9000000000 --for 100ms", 3, "TRUNCATED");
     folder.run("sim --nodes 1", 0);
     folder.expect("check lock.toml --memory 0", 3, "TRUNCATED");
@@ -561,19 +545,21 @@ fn each_trace_is_saved_once_under_the_name_of_its_error() {
 #[ignore = "slow"]
 fn every_warning_has_a_name_that_can_be_allowed() {
     let lock = "library = 'go-redsync'\nnodes = 1\nttl = '8s'\nrenew_every = '7500ms'\n\
-                options.tries = 1\ncalls.retries = 'acquire'\nlifecycle.stop = ['cancel', 'join', 'release']\n";
+                options.tries = 1\ncalls.retries = 'acquire'\n\
+                lifecycle = { stop = ['cancel', 'join', 'release'], work_ends = 'at_expiry' }\n";
     let folder = Folder::with("lock.toml", lock);
-    let annotations = || {
+    let annotations = |code| {
         let mut check = command(folder.0.path(), &["check", "lock.toml"]);
         let ended = Ended::from(check.env("GITHUB_ACTIONS", "true").output().unwrap());
-        assert_eq!(ended.code, 0, "{ended:?}");
+        assert_eq!(ended.code, code, "{ended:?}");
         let lines = ended.stdout.lines().filter(|line| line.starts_with("::warning"));
         lines.map(|line| line.split(['[', ']']).nth(1).unwrap().to_owned()).collect::<Vec<_>>()
     };
-    let names = annotations();
-    // This lock cannot have these. `clock_skew`, `test_init` and `premises` test them.
+    let names = annotations(3);
+    // This lock cannot have these. `clock_skew`, `exit_codes`, `test_init` and `premises` test them.
     let elsewhere = [
         "margin_not_kept",
+        "assumed_end_of_the_work",
         "assumed_values",
         "found_in_the_program",
         "retries_not_checked",
@@ -585,7 +571,7 @@ fn every_warning_has_a_name_that_can_be_allowed() {
         folder.expect(&format!("explain {id}"), 0, "allow = ");
     }
     folder.write("lock.toml", format!("{lock}properties.allow = {names:?}"));
-    assert_eq!(annotations(), [""; 0]);
+    assert_eq!(annotations(0), [""; 0]);
     folder.expect("check lock.toml", 0, "note: allowed by the file: not in the model");
     folder.write("lock.toml", format!("{lock}properties.deny = ['late_renewal']"));
     folder.expect("check lock.toml", 2, "can only be allowed");

@@ -71,6 +71,10 @@ fn doctor(url: &str) -> (i32, String) {
     (ended.code, rules.collect::<Vec<_>>().join(" "))
 }
 
+fn may_ask_info(url: &str) -> bool {
+    redis::cmd("INFO").exec(&mut redis::Client::open(url).unwrap()).is_ok()
+}
+
 fn run(arguments: &[&str]) -> Ended {
     leasehold(&std::env::temp_dir(), arguments)
 }
@@ -85,9 +89,11 @@ fn doctor_agrees_with_run_and_its_advice_suffices() {
             let job =
                 || run(&["run", "--node", &url, "--key", "job", "--fresh-servers", "--", "true"]);
             let ((code, advised), ended) = (doctor(&url), job());
+            // Without `INFO`, doctor cannot check how the server is set up.
+            let without_error = if may_ask_info(&url) { 0 } else { 3 };
             assert_eq!(
                 (code, ended.code),
-                if advised.is_empty() { (0, 0) } else { (5, 69) },
+                if advised.is_empty() { (without_error, 0) } else { (5, 69) },
                 "{rules:?}"
             );
             if !advised.is_empty() {
@@ -96,7 +102,11 @@ fn doctor_agrees_with_run_and_its_advice_suffices() {
                     "{advised}: {ended:?}"
                 );
                 permit(&server, &advised);
-                assert_eq!((doctor(&url).0, job().code), (0, 0), "{program:?} {rules:?} {advised}");
+                assert_eq!(
+                    (doctor(&url).0, job().code),
+                    (without_error, 0),
+                    "{program:?} {rules:?} {advised}"
+                );
             }
             assert_eq!(server.query::<u64>(&["DBSIZE"]), 0);
         }

@@ -1,6 +1,6 @@
 //! What a verdict of `check` rests on: margins, guesses, and what `init` has seen.
 
-use crate::own_lock::Folder;
+use crate::own_lock::{Folder, NEVER_PAUSED};
 
 const HOME_MADE: &str = "library = 'custom'\nttl = '8s'\nrenew_every = '2s'\n\
     options = { token = 'unique', acquire = 'set_nx_px', renewal = 'compare', release = 'compare', cancel = 'waits' }\n";
@@ -26,7 +26,11 @@ fn work_that_waits_has_only_the_margin_that_its_renewer_leaves() {
         let fields = format!(
             "timeouts.command = '3s'\nclocks.jump = '{jump}s'\nlifecycle.renewer = [{renewer}]"
         );
-        lock(&[HOME_MADE, JOINS, WAITS, &fields]).expect("check lock.toml", code, "Clocks:");
+        lock(&[HOME_MADE, JOINS, NEVER_PAUSED, WAITS, &fields]).expect(
+            "check lock.toml",
+            code,
+            "Clocks:",
+        );
     }
 }
 
@@ -41,18 +45,16 @@ fn a_holder_in_between_is_rated_by_its_cause() {
     let stores =
         HOME_MADE.replace("renewal = 'compare'", "renewal = 'acquire_again'") + JOINS + WAITS;
     assert_eq!(severity(&[&stores], 1), "error");
-    assert_eq!(severity(&[&stores, "properties.allow = ['holder_in_between']"], 0), "allowed");
-    // The remedy for work that goes on after a pause ends both failures.
-    let paused = stores + "faults = ['pause']\n";
-    assert_eq!(severity(&[&paused], 1), "warning");
-    assert_eq!(severity(&[&paused, "properties.deny = ['holder_in_between']"], 1), "error");
-    // Here it takes an acquisition that the Redis client has sent twice.
-    assert_eq!(severity(&[HOME_MADE, JOINS, WAITS], 0), "warning");
-    lock(&[HOME_MADE, JOINS, WAITS]).expect(
-        "check lock.toml",
-        0,
-        "no order of events gives an error.",
+    assert_eq!(
+        severity(&[&stores, "properties.allow = ['holder_in_between', 'works_after_pause']"], 0),
+        "allowed"
     );
+    assert_eq!(severity(&[&stores, "properties.allow = ['works_after_expiry']"], 0), "allowed");
+    // Here it takes an acquisition that the Redis client has sent twice.
+    assert_eq!(severity(&[HOME_MADE, JOINS, WAITS], 1), "error");
+    // Only rivals show it for this lock, which is no proof, and no pass either.
+    let using = "library = 'rslock'\nttl = '8s'\noptions.tries = 1\nproperties.allow = ['works_after_pause']";
+    assert_eq!(severity(&[using], 3), "warning");
 }
 
 #[test]
@@ -61,7 +63,7 @@ fn what_no_search_covers_keeps_a_file_from_passing() {
     lock(&[HOME_MADE, JOINS, IN_TIME]).expect("check lock.toml", 0, "lock.toml passes");
     let found = lock(&[HOME_MADE, JOINS, IN_TIME, "found = ['works_after_expiry']"]);
     for command in ["check lock.toml", "sim lock.toml"] {
-        let output = found.run(command, 0);
+        let output = found.run(command, 3);
         assert!(
             output.contains("partly checked") && output.contains("works_after_expiry"),
             "{output}"
@@ -92,8 +94,8 @@ fn an_error_of_the_program_that_no_field_states_fails_until_it_is_allowed() {
             "lock.toml FAILS: needs_all_nodes, key_left More: leasehold explain needs_all_nodes",
         ),
         ("'needs_all_nodes'", 1, "lock.toml FAILS: key_left More"),
-        ("'needs_all_nodes', 'key_left'", 0, "lock.toml partly checked"),
-        ("'found_in_the_program'", 0, "lock.toml partly checked"),
+        ("'needs_all_nodes', 'key_left'", 3, "lock.toml partly checked"),
+        ("'found_in_the_program'", 0, "lock.toml passes"),
     ] {
         let allow = format!("properties.allow = [{allowed}]");
         lock(&[HOME_MADE, JOINS, IN_TIME, found, &allow]).expect("check lock.toml", code, ending);
@@ -109,7 +111,11 @@ fn the_first_wait_of_work_that_waits_begins_at_the_grant() {
         for (timeout, code, text) in [(5, 0, "lock.toml passes"), (7, 1, "works_after_expiry")] {
             let fields =
                 format!("timeouts.acquire = '{timeout}s'\nlifecycle.renewer = [{renewer}]");
-            lock(&[HOME_MADE, JOINS, &waits, &fields]).expect("check lock.toml", code, text);
+            lock(&[HOME_MADE, JOINS, NEVER_PAUSED, &waits, &fields]).expect(
+                "check lock.toml",
+                code,
+                text,
+            );
         }
     }
 }
@@ -117,9 +123,9 @@ fn the_first_wait_of_work_that_waits_begins_at_the_grant() {
 #[test]
 #[ignore = "slow"]
 fn a_pass_says_if_it_needs_a_ticker_that_counts_from_the_request() {
-    lock(&[HOME_MADE, JOINS, WAITS]).expect("check lock.toml", 0, "lock.toml passes");
-    let slow = lock(&[HOME_MADE, JOINS, &WAITS.replace("'1s'", "'7s'")]);
-    let output = slow.run("check lock.toml", 0);
+    lock(&[HOME_MADE, JOINS, NEVER_PAUSED, WAITS]).expect("check lock.toml", 0, "lock.toml passes");
+    let slow = lock(&[HOME_MADE, JOINS, NEVER_PAUSED, &WAITS.replace("'1s'", "'7s'")]);
+    let output = slow.run("check lock.toml", 3);
     assert!(
         output.contains("partly checked") && output.contains("[ticker_from_request]"),
         "{output}"
@@ -132,7 +138,7 @@ fn a_margin_ends_no_key_under_work_that_waits() {
     let slow =
         HOME_MADE.replace("'2s'", "'4s'") + &WAITS.replace("acquire = '1s'", "command = '3s'");
     let fields = "lifecycle.renewer = ['wait', 'extend']\nclocks.margin = '2500ms'";
-    lock(&[&slow, JOINS, fields]).expect("check lock.toml", 0, "lock.toml passes");
+    lock(&[&slow, JOINS, NEVER_PAUSED, fields]).expect("check lock.toml", 0, "lock.toml passes");
 }
 
 #[test]
@@ -167,7 +173,7 @@ fn no_pass_denies_what_a_warning_beside_it_says() {
     );
     lock(&[HOME_MADE, JOINS, IN_TIME, "found = ['two_holders']"]).expect(
         "replay 0 --description lock.toml --property two_holders",
-        0,
+        3,
         "partly checked: two_holders was not found",
     );
 }

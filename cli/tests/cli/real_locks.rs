@@ -36,14 +36,18 @@ fn nodes_in(folder: &Folder, name: &str) -> u8 {
 #[ignore = "slow"]
 fn each_has_the_errors_of_its_library() {
     let (race, overrun) = ("renewal_after_own_release", "works_after_expiry");
+    let (between, late_start) = ("holder_in_between", "starts_after_expiry");
     let mutex = example("redis-semaphore-mutex");
-    assert_eq!(errors(&mutex), [overrun]);
-    assert_eq!(errors(&mutex.replace("until_stop", "always")), [race, overrun]);
+    assert_eq!(errors(&mutex), [between, late_start, overrun]);
+    assert_eq!(
+        errors(&mutex.replace("until_stop", "always")),
+        [between, race, late_start, overrun]
+    );
     assert_eq!(
         errors(&example("redis-semaphore-redlock")),
-        ["released_by_failed_renewal", overrun]
+        [between, "released_by_failed_renewal", late_start, overrun]
     );
-    assert_eq!(errors(&example("aioredlock")), [race, overrun]);
+    assert_eq!(errors(&example("aioredlock")), [between, race, overrun]);
 }
 
 #[test]
@@ -100,7 +104,8 @@ fn a_seed_keeps_its_servers_only_if_they_matter() {
     for fault in ["faults = ['amnesia']", "clocks.jump = '7s'"] {
         let racy = CAREFUL.replace("'join', ", "");
         let folder = Folder::with("lock.toml", format!("library = 'go-redsync'\n{racy}{fault}"));
-        folder.expect("sim lock.toml", 1, "The 3 servers are shown as 1.");
+        // In seed 1, the late renewal needs a silent server.
+        folder.expect("sim lock.toml --seeds 2..1000", 1, "The 3 servers are shown as 1.");
         assert_eq!(nodes_in(&folder, "lock-sim-held_without_majority"), 3, "{fault}");
         assert_eq!(nodes_in(&folder, "lock-sim-renewal_after_own_release"), 1, "{fault}");
     }
@@ -108,11 +113,11 @@ fn a_seed_keeps_its_servers_only_if_they_matter() {
 
 #[test]
 #[ignore = "slow"]
-fn an_assumed_end_of_the_work_is_only_partly_checked() {
-    let folder = Folder::with("lock.toml", "library = 'redisson'\nttl = '8s'");
-    for command in ["check lock.toml", "sim lock.toml", "replay 0 --description lock.toml"] {
-        folder.expect(command, 0, "lock.toml partly checked:");
-    }
+fn a_pass_of_the_checker_names_what_it_leaves_to_the_simulator() {
+    let folder = Folder::with(
+        "lock.toml",
+        "library = 'redisson'\nttl = '8s'\nlifecycle.work_ends = 'at_expiry'",
+    );
     folder.expect("check lock.toml", 0, "`leasehold sim` tests whether the lock works again");
 }
 
@@ -128,7 +133,7 @@ fn two_holders_on_several_servers_are_found_without_rivals() {
     // No rival stands for a client with two commands. And on one server, the error also fails the renewal.
     let text = WAITING.replace("set_nx_px", "setnx_then_expire")
         + "calls.late_reply = 'rejected'\ncalls.renewal_releases = 'on_error'\n\
-           properties.allow = ['no_ttl', 'held_without_majority']\n";
+           properties.allow = ['no_ttl', 'held_without_majority', 'works_after_pause', 'holder_in_between']\n";
     let folder = Folder::with("lock.toml", &text);
     let cause = "[two_holders] Cause: A renewal failed, and the library released the lock before it \
         told the holder. [released_by_failed_renewal]";

@@ -95,7 +95,7 @@ fn a_new_run_can_be_saved_and_no_run_replaces_no_file() {
 fn another_error_is_named_and_does_not_cut_the_search_short() {
     let (folder, trace) = (failing("check", RACY), format!("lock-{RACE}.trace"));
     let answer = answer(&folder, &trace, &joined(), 0);
-    assert_eq!(answer["other_errors"], json!(["works_after_expiry"]));
+    assert_eq!(answer["other_errors"], json!(["works_after_expiry", "holder_in_between"]));
     folder.write("all.toml", joined() + "properties.allow = ['works_after_expiry']");
     let complete = folder.json("check all.toml", 0);
     let searches = complete["files"][0]["searches"].as_array().unwrap().iter();
@@ -118,12 +118,13 @@ fn what_is_only_assumed_or_sampled_confirms_no_fix() {
     let folder = failing("check", RACY);
     let work = "lock-works_after_expiry.trace";
     assert_eq!(answer(&folder, work, &fixed(), 0)["result"], "absent");
+    let silent = RACY.replace("lifecycle.work_ends = 'never'", "");
+    assert_eq!(answer(&folder, work, &silent, 1)["result"], "present");
     for (run, text, remedy) in [
-        (work, RACY.replace("lifecycle.work_ends = 'never'", ""), "set lifecycle.work_ends"),
         ("0 --property adopted_twice", fixed(), "no search of this description"),
         ("0 --property two_holders", fixed().replace("nodes = 1", "nodes = 6"), "nodes = 3"),
     ] {
-        let answer = answer(&folder, run, &text, 1);
+        let answer = answer(&folder, run, &text, 3);
         assert_eq!(answer["result"], "not_checked");
         assert!(answer["unchecked"][0].as_str().unwrap().contains(remedy), "{answer}");
     }

@@ -161,7 +161,10 @@ fn sigterm_keeps_the_results_so_far() {
     let files = Files::new();
     files.write(
         "lock.toml",
-        format!("{LOCK}options.tries = 1\nlifecycle.stop = ['cancel', 'join', 'release']"),
+        format!(
+            "{LOCK}options.tries = 1\n\
+             lifecycle = {{ stop = ['cancel', 'join', 'release'], work_ends = 'at_expiry' }}"
+        ),
     );
     let lines = [
         "sim --seeds 0..1000000000 --shard 1/1",

@@ -203,7 +203,7 @@ fn a_command_that_cannot_be_tested_never_passes() {
     ] {
         let (code, text) = shell(&folder, &["--timeout", "3s"], &script).quiet();
         assert!(
-            code == 1 && text.starts_with("Nothing checked: ") && text.contains(reason),
+            code == 3 && text.starts_with("Nothing checked: ") && text.contains(reason),
             "{script}: {text}"
         );
         assert!(
@@ -214,7 +214,7 @@ fn a_command_that_cannot_be_tested_never_passes() {
     }
     let (code, text) = test_in(&folder, &["--key", "jobs:*"], "steps=1").quiet();
     assert!(
-        code == 1 && text.contains("no lock matches the pattern; the program has orders:42"),
+        code == 3 && text.contains("no lock matches the pattern; the program has orders:42"),
         "{text}"
     );
 }

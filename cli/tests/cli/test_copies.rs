@@ -40,7 +40,7 @@ fn a_plan_with_copies_shows_work_after_the_release_and_a_waiter_that_takes_a_liv
     let refused = replay(&["--jobs", "1"], "steps=15");
     assert!(refused.code == 2 && refused.stderr.contains("runs 2 copies at once"), "{refused:?}");
     let flushing = replay(&[], "fixtures steps=5");
-    assert!(flushing.code == 1 && flushing.stdout.contains("cannot meet"), "{flushing:?}");
+    assert!(flushing.code == 3 && flushing.stdout.contains("cannot meet"), "{flushing:?}");
 }
 
 #[test]
@@ -112,10 +112,10 @@ fn a_holder_that_releases_when_its_connection_drops_has_two_holders_nightly() {
 
 #[test]
 #[ignore = "slow"]
-fn a_key_that_differs_in_each_copy_is_a_warning() {
+fn a_key_that_differs_in_each_copy_is_an_error() {
     let tested = Tested::new(&without_waits(&[]), "random_key no_renewal steps=8");
     tested.assert("found", "key_per_instance");
-    assert_eq!((tested.code, &tested.hazard("two_holders")["verdict"]), (0, &json!("not_checked")));
+    assert_eq!((tested.code, &tested.hazard("two_holders")["verdict"]), (1, &json!("not_checked")));
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn a_pause_that_does_not_stop_the_program_proves_nothing() {
     fs::remove_file(folder.path().join("plan.toml")).unwrap();
     daemon.wait().unwrap();
     assert!(
-        ended.code == 1 && ended.stdout.contains("went on while its processes were stopped"),
+        ended.code == 3 && ended.stdout.contains("went on while its processes were stopped"),
         "{ended:?}"
     );
 }

@@ -29,8 +29,8 @@ fn a_learned_file_passes_only_once_its_assumptions_are_confirmed() {
         0,
         "leasehold check lock.toml",
     );
-    expect(folder, "check lock.toml", 0, "partly checked");
-    expect(folder, "check lock.toml", 0, "[assumed_values]");
+    expect(folder, "check lock.toml", 3, "partly checked");
+    expect(folder, "check lock.toml", 3, "[assumed_values]");
 
     let learned = fs::read_to_string(&file).unwrap();
     fs::write(&file, learned.replace("\nassumed = [", "\nassumed = ['tll', ")).unwrap();

@@ -92,7 +92,7 @@ impl Terminal {
 #[test]
 #[ignore = "slow"]
 fn a_configured_server_is_asked_about_before_anything_runs() {
-    for (answer, code, runs) in [("\n", 2, 0), ("\u{4}", 2, 0), ("Yes\n", 1, 1)] {
+    for (answer, code, runs) in [("\n", 2, 0), ("\u{4}", 2, 0), ("Yes\n", 3, 1)] {
         let project = Project::new();
         let mut test = project.test(&[], &format!("{}; sleep 1", project.connect()));
         test.env("JOBS", project.url());
@@ -113,7 +113,7 @@ fn a_configured_server_is_asked_about_before_anything_runs() {
 #[ignore = "slow"]
 fn a_program_is_stopped_while_its_connection_is_asked_about() {
     for (answer, code, runs) in
-        [("\n", Some(2), 1), ("y\n", Some(1), 2), ("INT", Some(2), 1), ("KILL", None, 1)]
+        [("\n", Some(2), 1), ("y\n", Some(3), 2), ("INT", Some(2), 1), ("KILL", None, 1)]
     {
         let project = Project::new();
         let mut terminal =
@@ -163,7 +163,8 @@ fn without_a_terminal_nothing_runs_until_all_printed_options_are_given() {
         assert!(!stderr.contains("hunter2"), "{stderr}");
         let options = advised_options(&stderr);
         assert_eq!((run(&options[2..]).code, project.runs().len()), (2, 0));
-        assert_eq!((run(&options).code, project.runs().len()), (1, 1));
+        let code = if name == "test" { 3 } else { 1 };
+        assert_eq!((run(&options).code, project.runs().len()), (code, 1));
     }
 }
 
@@ -183,9 +184,9 @@ fn without_a_terminal_a_program_is_killed_at_a_connection_that_is_not_allowed() 
     assert_eq!(advised_options(&stderr), ["--allow-server", address]);
     assert_eq!(project.state(), None);
     for value in [address, "localhost", "MOCK"] {
-        assert_eq!(run(&["--allow-server", value], 1).code, 1, "{value}");
+        assert_eq!(run(&["--allow-server", value], 1).code, 3, "{value}");
     }
-    assert_eq!(run(&["--via", "MOCK"], 1).code, 1);
+    assert_eq!(run(&["--via", "MOCK"], 1).code, 3);
 }
 
 #[test]
@@ -194,7 +195,7 @@ fn a_port_that_the_program_listens_on_is_its_own() {
     let script = "redis-server --bind 127.0.0.1 --port $LEASEHOLD_PORT --save '' &
         until exec 4<>/dev/tcp/127.0.0.1/$LEASEHOLD_PORT; do sleep 0.05; done; sleep 1";
     let project = Project::new();
-    assert_eq!(Terminal::start(project.test(&[], script)).finish(""), Some(1));
+    assert_eq!(Terminal::start(project.test(&[], script)).finish(""), Some(3));
 }
 
 #[test]
@@ -209,7 +210,7 @@ fn a_service_on_another_redis_is_ended_when_its_time_is_up() {
     terminal.screen.write_all(b"y\n").unwrap();
     let result = terminal.read();
     assert!(result.contains("the service used another Redis"), "{result}");
-    assert_eq!(terminal.child.wait().unwrap().code(), Some(1));
+    assert_eq!(terminal.child.wait().unwrap().code(), Some(3));
     assert_eq!(project.runs().len(), 1);
 }
 

@@ -108,7 +108,7 @@ impl Project {
     fn stored(&self, name: &str, options: &[&str], job: &str) -> Report {
         let Some(store) = Store::if_asked() else { return self.test(options, job) };
         let report = self.test(&[options, &store.options()].concat(), job);
-        store.save_checked(name, options, report.code, &report.json);
+        store.save_checked(name, options, &report.json);
         report
     }
 }
@@ -335,7 +335,7 @@ fn the_control_lets_each_renewal_and_release_succeed() {
             &["--verify", r#"test "$LEASEHOLD_EXITS" = "0 0""#],
             &format!("lock; load; {owns}; unlock"),
         )
-        .says(0, "Partly checked")
+        .says(3, "Partly checked")
         .has("verify_failed", "clean", "also passed");
 }
 
@@ -478,7 +478,7 @@ fn a_hold_beyond_a_timeout_neither_convicts_nor_acquits_nightly() {
 fn a_mistyped_key_does_not_pass_beside_a_check() {
     Project::without_waits()
         .verify(&["--key", "lokc:*"], CORRECT)
-        .says(1, "Nothing checked: no lock matches");
+        .says(3, "Nothing checked: no lock matches");
 }
 
 #[test]
@@ -508,7 +508,7 @@ fn a_text_may_be_printed_once() {
     );
     project
         .stored("charged_once", &once, "echo charged $(r incr next)")
-        .says(0, "Partly checked")
+        .says(3, "Partly checked")
         .has("ran_twice", "clean", "no lock was recognised");
 }
 
@@ -536,12 +536,12 @@ fn a_test_without_work_checks_nothing() {
             "a copy that ran alone ended with exit code 1",
         ),
     ] {
-        Project::without_waits().test(&options, job).says(1, &format!("Nothing checked: {reason}"));
+        Project::without_waits().test(&options, job).says(3, &format!("Nothing checked: {reason}"));
     }
     let job = "lock; test -e done || echo charged; touch done; unlock";
     Project::without_waits()
         .test(&["--setup", "true", "--verify", "true", "--require", "verify_failed"], job)
-        .says(0, "Partly checked")
+        .says(3, "Partly checked")
         .has("verify_failed", "clean", "also passed when the lock let every copy in");
 }
 
@@ -631,7 +631,7 @@ kind(('127.0.0.1', int(os.environ['LEASEHOLD_PORT'])), lambda *_: os.system('bas
         "for all schedules, and for source lines"
     );
     test("TCPServer").says(
-        1,
+        3,
         "Nothing checked: no schedule could be judged, because the web server handles one",
     );
 }

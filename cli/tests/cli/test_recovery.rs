@@ -95,7 +95,7 @@ fn a_rival_has_a_token_in_place_of_a_placeholder() {
     let tested = Tested::script(&without_waits(&[]), job);
     assert_eq!(
         (tested.code, &tested.hazard("works_after_denial")["verdict"]),
-        (0, &"clean".into()),
+        (3, &"clean".into()),
         "{:#}",
         tested.json
     );

@@ -74,7 +74,7 @@ impl Suite {
     /// `flag` is the option of the runner that the result must advise.
     fn assert_is_hidden(&self, runner: &str, flag: &str) {
         let (code, hazard) = self.replay(runner, "unjoined");
-        assert!(code == 1 && hazard["verdict"] == "not_checked", "{hazard:#}");
+        assert!(code == 3 && hazard["verdict"] == "not_checked", "{hazard:#}");
         assert!(hazard["hint"].to_string().contains(flag), "{hazard:#}");
     }
 }

@@ -135,7 +135,7 @@ fn data_is_not_accused_and_the_refusal_says_what_was_seen() {
         (&["--timeout", "1s", "--for", "1s"], "sleep 99".to_owned(), "never connected"),
     ] {
         let ended = test_script(&without_waits(options), None, &script);
-        let is_refused = ended.code == 1 && ended.stdout.starts_with("Nothing checked");
+        let is_refused = ended.code == 3 && ended.stdout.starts_with("Nothing checked");
         assert!(
             is_refused && ended.stdout.contains(text) && !ended.stdout.contains("error:"),
             "{ended:?}"
@@ -145,10 +145,10 @@ fn data_is_not_accused_and_the_refusal_says_what_was_seen() {
 
 #[test]
 #[ignore = "slow"]
-fn a_job_whose_errors_are_allowed_passes_without_proof_of_its_lock() {
+fn a_job_whose_errors_are_allowed_is_tested_without_proof_of_its_lock() {
     let script = "ask set report 1 nx px 500 && ask del report; true";
     let ended = test_script(&["--allow", "deleted_by_anothers_release", "--verbose"], None, script);
-    assert!(ended.code == 0 && ended.stdout.contains("report may be a lock"), "{ended:?}");
+    assert!(ended.code == 3 && ended.stdout.contains("report may be a lock"), "{ended:?}");
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn a_mistyped_key_is_refused_although_copies_could_test_the_lock() {
     let script = "until ask set report 1 nx px 60000; do sleep 0.1; done
         for row in $(seq 12); do echo row $row; sleep 0.1; done; ask del report";
     let ended = test_script(&["--key", "reprot"], None, script);
-    assert!(ended.code == 1 && ended.stdout.contains("the program has report"), "{ended:?}");
+    assert!(ended.code == 3 && ended.stdout.contains("the program has report"), "{ended:?}");
 }
 
 #[test]
@@ -177,9 +177,13 @@ fn without_work_the_first_line_says_what_was_not_checked_and_the_next_what_to_ad
     let (first, next) = text.split_once("\n→ ").unwrap();
     assert!(first.starts_with("Partly checked: the lock's requests, but no overlaps"), "{text}");
     assert!(
-        code == 0 && next.starts_with("say what must hold") && !first.contains("orders"),
+        code == 3 && next.starts_with("say what must hold") && !first.contains("orders"),
         "{text}"
     );
+    let accepting = Vec::from_iter(text.lines().last().unwrap().split_whitespace());
+    let options = without_waits(&[&["--for", "1m", "--patience", "1s"], &accepting[..]].concat());
+    let (code, text) = test_in(&folder, &options, "silent steps=3").quiet();
+    assert!(code == 0 && text.starts_with("Passed"), "{accepting:?}: {text}");
 }
 
 #[test]

@@ -121,7 +121,7 @@ fn each_copy_has_its_own_server_and_the_log_has_the_output_of_both() {
     let project = Project::new(&format!("echo served by $LEASEHOLD_PORT >&2; {CORRECT}"));
     let verify = "test $(grep 'served by' $LEASEHOLD_LOGS/server.log | sort -u | wc -l) = 1";
     let ended = project.test(&[&SERVE, &["--verify", verify]], "get 'bash job'");
-    assert_says(&ended, 0, &["Partly checked", "the check fails on two even without any overlap"]);
+    assert_says(&ended, 3, &["Partly checked", "the check fails on two even without any overlap"]);
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn a_second_instance_that_cannot_start_leaves_a_partial_result() {
     let ended = project.test(&[&serve, &ONCE, &["--require", "ran_twice"]], "get 'bash job'");
     assert_says(
         &ended,
-        0,
+        3,
         &["Partly checked", "only one instance was tested", "exit code 3 (at redis"],
     );
     assert!(!ended.stdout.contains("hunter22"), "{ended:?}");
@@ -161,7 +161,7 @@ fn a_crash_kills_the_server_or_worker_and_starts_it_again() {
 fn a_key_of_a_server_gives_an_error_only_if_it_is_named_or_has_kept_a_copy_out() {
     let project = Project::new("lock; load; pay; r del lock:job");
     let test = |options: &[&str]| project.test(&[&SERVE, options], "get 'bash job'");
-    assert_says(&test(&[]), 0, &["[deleted_by_anothers_release]", "name it with --key"]);
+    assert_says(&test(&[]), 3, &["[deleted_by_anothers_release]", "name it with --key"]);
     assert_says(
         &test(&["--key", "lock:job", "--fail-fast"]),
         1,
@@ -178,8 +178,8 @@ fn a_key_of_a_server_gives_an_error_only_if_it_is_named_or_has_kept_a_copy_out()
 #[ignore = "slow"]
 fn a_server_with_one_token_for_all_its_leases_is_not_accused_by_its_own_key() {
     let project = Project::new(&format!("PROCESS=$LEASEHOLD_PORT; {CORRECT}"));
-    let ended = project.test(&[&SERVE, &["--key", "lock:job"]], "get 'bash job'");
-    assert_says(&ended, 0, &["have the same token"]);
+    let ended = project.test(&[&SERVE, &["--key", "lock:job", "--verbose"]], "get 'bash job'");
+    assert_says(&ended, 3, &["have the same token"]);
 }
 
 #[test]
@@ -197,13 +197,13 @@ fn a_command_that_does_not_wait_for_its_job_is_not_judged() {
     let project = Project::new("lock; load; sleep 4; pay; unlock");
     let verify = ["--verify", "test $(redis-cli -u $REDIS_URL get paid) = 1"];
     let ended = project.test(&[&WORKER, &verify], "queue; sleep 0.7");
-    assert_says(&ended, 1, &["Nothing checked: the command does not wait for its job"]);
+    assert_says(&ended, 3, &["Nothing checked: the command does not wait for its job"]);
     assert!(!ended.stdout.contains("error:") && !ended.stdout.contains("warning:"), "{ended:?}");
 
     let project = Project::new(CORRECT);
     project.script("other", "queue");
     let ended = project.test(&[&WORKER, &ONCE, &["--other", "bash other"]], "queue; await");
-    assert_says(&ended, 1, &["Nothing checked: the command of --other does not wait"]);
+    assert_says(&ended, 3, &["Nothing checked: the command of --other does not wait"]);
 }
 
 #[test]

@@ -107,8 +107,8 @@ fn a_failing_seed_fits_a_screen_and_passes_after_the_fix() {
 fn a_replay_warns_if_nobody_acquired_the_lock() {
     let folder = Folder::with("lock.toml", "library = 'redis-py'\nttl = '8s'");
     let warning = "no client acquired the lock";
-    folder.expect("sim lock.toml --seeds 39..40", 1, warning);
-    folder.expect("replay 39 --description lock.toml", 0, warning);
+    folder.expect("sim lock.toml --seeds 39..40", 3, warning);
+    folder.expect("replay 39 --description lock.toml", 3, warning);
     assert!(!folder.run("replay 0 --description lock.toml", 1).contains(warning));
 }
 

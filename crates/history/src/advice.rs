@@ -63,6 +63,7 @@ fn has_remedy(clue: &Clue) -> bool {
             | Clue::OwnWrite
             | Clue::ScoreUnchanged
             | Clue::Unattended
+            | Clue::ServerAway
             | Clue::RefusedRenewals(..)
             | Clue::SplitVote(_)
             | Clue::OtherKeys { is_free: true, .. }
@@ -152,6 +153,10 @@ fn hint(clue: &Clue) -> String {
         }
         Clue::ScoreUnchanged => {
             "The renewals left the holder's score as it was, so a trim removed it. Let each store a later score, without NX or LT."
+        }
+        Clue::ServerAway => {
+            "The log was interrupted while the lease ran out, as by a restart or a failover, so the holder may have \
+             renewed in time. Find out why the server was away, and end the work when the lease ends."
         }
         Clue::ShorterTtl => "The renewals set less than the full TTL.",
         Clue::RenewalRejected => {

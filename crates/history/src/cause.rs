@@ -9,7 +9,7 @@ use strum::{IntoStaticStr, VariantArray};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// A lease was lost, or was renewed after its release.
+    /// A lease was lost or was renewed after its release, or a key keeps everybody out for good.
     Error,
     /// Others had to wait, or a lease was at risk.
     Warning,
@@ -93,10 +93,10 @@ impl Cause {
             Cause::NeverRecovers => (NeverRecovers, Warning),
             Cause::NoWinner => (NoWinner, Warning),
             Cause::KeyLeft => (KeyLeft, Warning),
-            Cause::NoTtl => (NoTtl, Warning),
+            Cause::NoTtl => (NoTtl, Error),
             Cause::RenewedByWaiters => (RenewedByWaiters, Warning),
             Cause::UnbalancedReentry => (UnbalancedReentry, Warning),
-            Cause::KeyHoldsData => (KeyHoldsData, Warning),
+            Cause::KeyHoldsData => (KeyHoldsData, Error),
             Cause::BlockedByOlderKey => (BlockedByOlderKey, Warning),
             Cause::CrashBlocksLock => (CrashBlocksLock, Warning),
             Cause::BlockedByOwnKey => (BlockedByOwnKey, Warning),
@@ -176,6 +176,8 @@ pub enum Clue {
     ScoreUnchanged,
     /// The server has answered a renewal with an error.
     RenewalRejected,
+    /// The log was interrupted while the lease ran out, so the holder may have renewed in time.
+    ServerAway,
     /// The holder has locked more than once, and has not unlocked as often.
     Reentry,
     /// The holder had released the lease before.

@@ -100,7 +100,12 @@ impl<'a> Summary<'a> {
 
     /// The answer in a few words, and how bad it is; `None` if nothing is wrong.
     pub fn verdict(&self) -> (Option<Severity>, String) {
-        self.reading.report.verdict(self.options.allowed)
+        match self.reading.report.verdict(self.options.allowed) {
+            (None, words) if self.has_checked_nothing() || !self.gaps().is_empty() => {
+                (Some(Severity::Warning), format!("partly checked, {words}"))
+            }
+            verdict => verdict,
+        }
     }
 
     /// What limits the verdict. Each caveat names up to `limit` logs or keys.

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use crate::shadow::wait::MAX_RETRY_PAUSE;
 use crate::words::{counted, duration};
 
 /// How a wait has ended.
@@ -29,6 +30,9 @@ pub struct Waits {
     pub holders_of_longest: u32,
     /// The longest time in which a waiter was kept out, while no holder renewed or sent anything on its connections.
     pub silence: Range<i64>,
+    /// The longest time in which the lock was free while a client waited for it.
+    #[serde(default)]
+    pub longest_free: i64,
     /// Whether several clients have used one connection, so that their waits may be counted as one.
     pub may_be_merged: bool,
 }
@@ -47,6 +51,7 @@ impl Waits {
         self.gave_up += other.gave_up;
         self.open += other.open;
         self.may_be_merged |= other.may_be_merged;
+        self.longest_free = self.longest_free.max(other.longest_free);
         if other.longest > self.longest {
             self.longest = other.longest;
             self.holders_of_longest = other.holders_of_longest;
@@ -83,6 +88,10 @@ impl Waits {
         }
         if self.longest_silence() > 0 {
             text += &format!("; for {} no holder showed life", duration(self.longest_silence()));
+        }
+        // Every waiter that polls leaves the lock free for a moment.
+        if self.longest_free >= MAX_RETRY_PAUSE {
+            text += &format!("; for {} the lock was free", duration(self.longest_free));
         }
         if self.may_be_merged {
             text += "; clients share a connection, so waits may be merged";

@@ -5,10 +5,13 @@ use leasehold_protocol::Span;
 use leasehold_world::Settings;
 
 use super::fields::{Field, Result};
-use super::{Description, format_duration};
+use super::{Description, Policy, format_duration};
 
 /// A reply always has time if so much of the lease is left.
 const AMPLE: Span = 1_000_000;
+
+/// A file that allows this is checked as if its work ended with the lease.
+pub(super) const ASSUMED_END_OF_WORK: &str = "assumed_end_of_the_work";
 
 /// A warning that comes from the description, and not from a search.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -40,9 +43,10 @@ impl Caution {
              after a third of the TTL.",
         ),
         (
-            "assumed_end_of_the_work",
-            "The description does not say when the work ends, so the verdict assumes that it ends \
-             with the lease. Set lifecycle.work_ends.",
+            ASSUMED_END_OF_WORK,
+            "The description does not say when the work ends, so the verdict assumes that it goes on \
+             after the lease. Set lifecycle.work_ends. If the file allows this name, the verdict \
+             assumes that the work ends with the lease.",
         ),
         (
             "margin_not_kept",
@@ -79,8 +83,13 @@ impl Caution {
         self.name.replace(' ', "_")
     }
 
-    pub(super) fn of_found_errors(found: &[LockFailure], line: usize) -> Option<Caution> {
-        let ids = Vec::from_iter(found.iter().map(|failure| failure.id()));
+    pub(super) fn of_found_errors(
+        found: &[LockFailure],
+        policy: &Policy,
+        line: usize,
+    ) -> Option<Caution> {
+        let open = found.iter().filter(|failure| !policy.allowed_by_name.contains(failure));
+        let ids = Vec::from_iter(open.map(|failure| failure.id()));
         let text = format!(
             "`init` saw the program fail with {}. Remove `found` when `leasehold test` passes",
             ids.join(", ")
@@ -147,28 +156,43 @@ impl Description {
         self.open_end().filter(|caution| !self.allows(caution))
     }
 
-    /// Whether the file leaves open when the work ends.
+    /// Whether the file lets the verdict assume that the work ends with the lease.
     pub fn assumes_end_of_work(&self) -> bool {
-        self.scope.settings().work_ends.is_none()
+        self.omits_end_of_work && self.policy.allowed_cautions.contains(&ASSUMED_END_OF_WORK)
     }
 
-    /// Whether a pass rests on something that nobody has confirmed, so that it is only partly checked.
-    pub fn has_assumptions(&self) -> bool {
-        self.assumes_end_of_work() || self.has_assumed_values() || self.has_gaps()
+    /// Why a verdict without errors may not be true of the program: a value is unconfirmed or contradicted, or no
+    /// search covers it. Each keeps the file from passing, unless the file allows it.
+    pub fn gaps(&self) -> Vec<Caution> {
+        self.all_gaps().filter(|caution| !self.allows(caution)).cloned().collect()
     }
 
-    /// Whether the file says something about the program that no search covers.
-    pub fn has_gaps(&self) -> bool {
-        !self.gaps.is_empty()
+    /// Whether the file says something about the program that no search covers, even if it allows that.
+    pub fn has_uncovered_claims(&self) -> bool {
+        !self.uncovered.is_empty()
     }
 
-    /// What the reader of a failure must know if some fields were not observed.
+    /// Whether the file accepts values that nobody has confirmed.
+    pub fn allows_assumed_values(&self) -> bool {
+        self.policy.allowed_cautions.contains(&"assumed_values")
+    }
+
+    /// What the reader of a failure must know if some fields were left out, or were not observed.
     pub fn guesses(&self) -> Option<String> {
-        (!self.not_observed.is_empty()).then(|| format!(
-            "An error may rest on a guess. These fields were not observed, and got their unsafe \
-             values: {}. Correct them from your code, and remove them from `not_observed`.",
-            self.not_observed.join(", ")
-        ))
+        let mut sentences = Vec::new();
+        if self.assumption().is_some() {
+            let text = "The file does not say when the work ends, so it goes on after the lease; set \
+                        lifecycle.work_ends.";
+            sentences.push(text.to_owned());
+        }
+        if !self.not_observed.is_empty() {
+            sentences.push(format!(
+                "An error may rest on a guess. These fields were not observed, and got their unsafe \
+                 values: {}. Correct them from your code, and remove them from `not_observed`.",
+                self.not_observed.join(", ")
+            ));
+        }
+        (!sentences.is_empty()).then(|| sentences.join(" "))
     }
 
     /// Whether the file lists any field as `assumed`.
@@ -191,8 +215,12 @@ impl Description {
     }
 
     fn open_end(&self) -> Option<Caution> {
-        let text = "assumed: work ends when the lease expires, or two holders follow; set lifecycle.work_ends";
-        self.assumes_end_of_work().then_some(Caution {
+        let text = if self.assumes_end_of_work() {
+            "assumed: work ends when the lease expires, or two holders follow; set lifecycle.work_ends"
+        } else {
+            "assumed: the work goes on after its lease has ended; set lifecycle.work_ends"
+        };
+        self.omits_end_of_work.then_some(Caution {
             name: "assumed end of the work",
             line: self.lines.work_ends,
             text: text.to_owned(),
@@ -205,14 +233,15 @@ impl Description {
             line: self.lines.library,
             text: format!("not in the model, so rule this out in your code: {risk}"),
         });
-        self.assumed_values
-            .iter()
-            .chain(&self.gaps)
-            .chain(&self.contradictions)
+        self.all_gaps()
             .cloned()
             .chain(self.late_renewal())
             .chain(self.margin_not_kept())
             .chain(risks)
+    }
+
+    fn all_gaps(&self) -> impl Iterator<Item = &Caution> {
+        self.assumed_values.iter().chain(&self.uncovered).chain(&self.contradictions)
     }
 
     fn margin_not_kept(&self) -> Option<Caution> {

@@ -34,7 +34,6 @@ pub use identify::describe_clients;
 pub use leasehold_failures::durations::for_description as format_duration;
 pub use policy::{Origin, Policy, Severity};
 pub use preset::{BuiltIn, Library, Preset};
-pub(crate) use remedy::ends_holder_in_between;
 pub use remedy::{remedy, sentence};
 pub use searches::Search;
 pub use template::template;
@@ -43,8 +42,8 @@ pub use usage::Usage;
 
 pub const VERSION: u8 = 1;
 
-/// A fault that a description can ask for. Messages can always be late or lost, and a renewer
-/// can always stall.
+/// A fault that a description can ask for. Messages can always be late or lost, a renewer can always stall, and a
+/// client can always be paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[derive(IntoStaticStr, VariantArray)]
@@ -136,6 +135,10 @@ pub struct Description {
     /// The choices in the table `calls`, in words.
     changed_calls: Vec<String>,
     contradictions: Vec<Caution>,
+    /// Whether clients are paused. They are, unless the file accepts only what a pause causes.
+    pub has_pauses: bool,
+    /// Whether the file leaves open when the work ends.
+    pub omits_end_of_work: bool,
     /// Names the fields whose values nobody has confirmed yet.
     assumed_values: Option<Caution>,
     /// The fields that have their unsafe value only because `init` could not observe them.
@@ -143,7 +146,7 @@ pub struct Description {
     /// The errors that `init` has seen in the program.
     found: Vec<LockFailure>,
     /// What the file says about the program, and no search covers.
-    gaps: Vec<Caution>,
+    uncovered: Vec<Caution>,
 }
 
 /// The lines of the fields that messages point to. A missing field has the line of its table.
@@ -193,6 +196,9 @@ impl Description {
     pub fn with_faults(&self) -> Settings {
         let mut settings = self.with_listed_faults();
         self.connection_faults.iter().for_each(|fault| fault.add_to(&mut settings));
+        if self.has_pauses {
+            Fault::Pause.add_to(&mut settings);
+        }
         settings
     }
 

@@ -12,7 +12,7 @@ use leasehold_world::{
 };
 use strum::VariantArray;
 
-use super::cautions::{Caution, listed_fields};
+use super::cautions::{ASSUMED_END_OF_WORK, Caution, listed_fields};
 use super::fields::{Field, InvalidFile, Result, document};
 use super::format_duration;
 use super::{
@@ -85,17 +85,26 @@ impl FromStr for Description {
         let changes = super::calls::read(&calls, library, &faults, &mut settings)?;
         let mut contradictions = Vec::new();
         let found = super::found::read(&file.get("found"))?;
-        let mut gaps = Vec::from_iter(Caution::of_found_errors(&found, file.get("found").line()));
+        let mut policy = policy(&file.get("properties"), preset, &found)?;
+        let has_pauses = faults.contains(&Fault::Pause) || !policy.accept_only_pauses();
+        let mut uncovered =
+            Vec::from_iter(Caution::of_found_errors(&found, &policy, file.get("found").line()));
         if let Some(tasks) = &mut settings.tasks {
             contradictions = super::contradictions::settle(&file, settings.work_ends, tasks)?;
             super::lifecycle::ensure_fits(&lifecycle, tasks, settings.work_ends)?;
             // The model has no further tries for an acquisition in two commands.
             if tasks.calls.sets_ttl_separately && tasks.calls.retries_acquisition {
                 tasks.calls.retries_acquisition = false;
-                gaps.push(Caution::of_unchecked_retries(&calls.get("retries")));
+                uncovered.push(Caution::of_unchecked_retries(&calls.get("retries")));
             }
         }
-        gaps.extend(Caution::of_ticker(&calls.get("work_during_renewal"), &settings));
+        uncovered.extend(Caution::of_ticker(&calls.get("work_during_renewal"), &settings));
+        let omits_end_of_work = settings.work_ends.is_none();
+        if omits_end_of_work && policy.allowed_cautions.contains(&ASSUMED_END_OF_WORK) {
+            settings.work_ends = Some(WorkEnds::AtExpiry);
+        } else if omits_end_of_work {
+            settings.work_ends = Some(latest_end_of_work(&settings));
+        }
         let scope = Scope::new(settings).map_err(|error| locate(&file, &error))?;
         let line_if_set = |field: Field<'_>| field.is_set().then(|| field.line());
         let mut description = Description {
@@ -110,8 +119,10 @@ impl FromStr for Description {
             contradictions,
             assumed_values: Caution::of_assumed_values(&file)?,
             not_observed: listed_fields(&file, "not_observed")?,
-            gaps,
-            policy: policy(&file.get("properties"), preset, &found)?,
+            uncovered,
+            omits_end_of_work,
+            has_pauses,
+            policy,
             found,
             lines: Lines {
                 library: file.get("library").line(),
@@ -133,6 +144,14 @@ impl FromStr for Description {
             description.runs_work().map(|function| function.overrun.as_str());
         description.policy.skew = description.remedy_for_skew();
         Ok(description)
+    }
+}
+
+/// The worst value of `work_ends` that fits the other fields.
+fn latest_end_of_work(settings: &Settings) -> WorkEnds {
+    match &settings.tasks {
+        Some(tasks) if tasks.on_failure == OnFailure::Stop => WorkEnds::OnFailure,
+        Some(_) | None => WorkEnds::Never,
     }
 }
 

@@ -1,6 +1,5 @@
 //! Who is to blame for a violation, and whether it fails a check.
 
-use leasehold_protocol::Extend;
 use leasehold_world::lifecycle::OnCancel;
 use leasehold_world::{LockFailure, Property, PropertySet, Scope, Trace, failure_of};
 use serde::Serialize;
@@ -66,14 +65,20 @@ impl Policy {
             let leaves_keys =
                 calls.acquire_leaves_keys || calls.on_cancel == Some(OnCancel::LeavesKey);
             self.limits.extend(leaves_keys.then_some(Property::NoLeftover));
-            self.limits.extend([Property::TrueCause, Property::TimelyGrant]);
-            // Work that waits for its renewal goes on after any success. So a renewal that stores a missing key hides
-            // another holder from it, and no library is to blame. Other work has ended by then, or outlasts its lease,
-            // which is an error of its own.
-            if calls.suspends_work && scope.config.extend() == Extend::TouchOrSet {
-                self.limits.retain(|limit| *limit != Property::Continuity);
-            }
+            self.limits.push(Property::TrueCause);
         }
+    }
+
+    /// If the file accepts late work only after a pause, lets all other late work fail, and returns true. One property
+    /// stands for both, so the caller must then leave pauses out.
+    pub(super) fn accept_only_pauses(&mut self) -> bool {
+        let allows = |failure| self.allowed_by_name.contains(&failure);
+        let is_only_pause =
+            allows(LockFailure::WorksAfterPause) && !allows(LockFailure::WorksAfterExpiry);
+        if is_only_pause {
+            self.allowed.retain(|property| *property != Property::WorkExclusion);
+        }
+        is_only_pause
     }
 
     /// What causes this violation of `property`.
@@ -102,9 +107,13 @@ impl Policy {
     /// What a violation of `property` means.
     pub fn severity(&self, property: Property) -> Severity {
         let property = property.for_real_clients();
+        // Whoever accepts work without a lease accepts these two forms of it.
+        let is_late_work = matches!(property, Property::Continuity | Property::TimelyGrant);
+        let is_allowed = self.allowed.contains(&property)
+            || is_late_work && self.allowed.contains(&Property::WorkExclusion);
         match self.origin(property, None) {
             _ if self.denied.contains(&property) => Severity::Error,
-            _ if self.allowed.contains(&property) => Severity::Allowed,
+            _ if is_allowed => Severity::Allowed,
             Origin::Lifecycle | Origin::Fault => Severity::Error,
             Origin::Library => Severity::Warning,
             Origin::Step => Severity::Harmless,

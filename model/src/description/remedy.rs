@@ -56,13 +56,6 @@ pub fn remedy(
     format!("{} {detail}", named.remedy())
 }
 
-/// Whether a [`remedy`] changes one of the two fields that make `holder_in_between` an error.
-pub(crate) fn ends_holder_in_between(remedy: &str) -> bool {
-    ["work_ends = \"at_expiry\" in [lifecycle]", "renewal = \"compare\""]
-        .iter()
-        .any(|field| remedy.contains(field))
-}
-
 fn change(
     property: Property,
     named: Named,

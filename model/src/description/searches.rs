@@ -148,7 +148,24 @@ impl Description {
         let given = self.mapping().apply(self.scope.settings());
         let with_slip =
             [self.search_with_slip(&given), self.renewal_with_slip(&given)].into_iter().flatten();
-        self.searches_with_exact_clocks(given).into_iter().chain(with_slip).collect()
+        let with_pause = self.search_with_pause(&given);
+        self.searches_with_exact_clocks(given)
+            .into_iter()
+            .chain(with_slip)
+            .chain(with_pause)
+            .collect()
+    }
+
+    /// The pause that every lock must survive. It delays only the client's own steps, which one node shows. A file
+    /// that lists the fault gets it on all its nodes instead.
+    fn search_with_pause(&self, given: &Settings) -> Option<Search> {
+        let search = if self.scope.tasks().calls.are_atomic_and_compare() {
+            Search::any_number(given, 1, 2)
+        } else {
+            Search::two_clients(given, [2, 0])
+        };
+        let search = Search { only_confirms: true, ..search.with_fault(Fault::Pause) };
+        (self.has_pauses && !self.faults.contains(&Fault::Pause)).then_some(search)
     }
 
     /// In ticks, a lease has no margin, and any slip ends a key early. So there is a slip only if the

@@ -65,9 +65,9 @@ nodes = {nodes}    # independent Redis servers; replicas do not count
 ttl = "8s"
 {optional}renew_every = "2s"    # or "never"
 
-# Messages can always be late or lost, and connections fail. More faults: pause, crash, amnesia, failover,
-# cancelled_acquisition.
-# faults = ["pause"]
+# Messages can always be late or lost, connections fail, and clients are paused. More faults: crash, amnesia,
+# failover, cancelled_acquisition.
+# faults = ["crash"]
 
 {lifecycle}
 [timeouts]

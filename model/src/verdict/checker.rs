@@ -79,6 +79,15 @@ impl<S: Searcher> Checker<'_, S> {
             self.searcher.report_progress(&verdict);
         }
         only_in_ticks.into_iter().for_each(|violation| verdict.add_undecided(violation));
+        let is_doubt = |it: &Violation| {
+            it.property.for_real_clients() == Property::Continuity
+                && it.severity == Severity::Warning
+        };
+        if verdict.status() != Status::Fails && verdict.violations().iter().any(is_doubt) {
+            let text = "holder_in_between was neither shown nor ruled out. End the work when the lease expires, \
+                        or accept it with allow = [\"holder_in_between\"] in [properties]";
+            verdict.unchecked.push(text.to_owned());
+        }
         Ok(verdict)
     }
 
@@ -178,7 +187,17 @@ impl<S: Searcher> Checker<'_, S> {
         let trace = traces.iter().find(|trace| trace.breaks == Some(found));
         let violation = Violation::new(found, trace.cloned(), scope, self.policy);
         let is_unconfirmed = scope.settings().rivals && violation.severity != Severity::Harmless;
-        if is_unconfirmed { violation.possible_only() } else { violation }
+        if !is_unconfirmed {
+            return violation;
+        }
+        // Rivals can take a lock in the middle of a lease where no real client could, so they alone convict nobody.
+        let is_doubtful = harm == Property::Continuity && !self.policy.denied.contains(&harm);
+        let severity = if is_doubtful {
+            violation.severity.max(Severity::Warning)
+        } else {
+            violation.severity
+        };
+        Violation { severity, ..violation.possible_only() }
     }
 
     /// The shortest counterexamples, except of harmless violations.

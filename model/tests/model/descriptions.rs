@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use leasehold_model::description::{Description, Library, Severity, template};
 use leasehold_model::{Control, Unseen, search_case};
-use leasehold_world::{Property, Scope, Settings};
+use leasehold_world::{Faults, Property, Scope, Settings};
 use proptest::prelude::*;
 use strum::VariantArray;
 
@@ -13,9 +13,10 @@ const LOCK: &str = "library = 'go-redsync'\nttl = '8s'\nrenew_every = '2s'\n";
 const GO: &str = "library = 'go-redsync'\nttl = '8s'\nrenew_every = '2s'\noptions.tries = 1\n";
 const WAIT: &str = "lifecycle.stop = ['cancel', 'join', 'release']\n";
 
-/// The names of the violated properties with this severity.
+/// The names of the violated properties with this severity. Unless the text says otherwise, the work ends in time.
 fn violated(text: &str, severity: Severity) -> Vec<&'static str> {
-    let description: Description = text.parse().unwrap();
+    let description: Description =
+        format!("properties.allow = ['assumed_end_of_the_work']\n{text}").parse().unwrap();
     let mut all = BTreeSet::new();
     let is_error = |property: &Property| description.policy.severity(*property) == Severity::Error;
     // Those that only confirm take most of the time; reports/library_verdicts.md has them.
@@ -32,7 +33,11 @@ fn violated(text: &str, severity: Severity) -> Vec<&'static str> {
 }
 
 fn errors(text: &str) -> String {
-    violated(text, Severity::Error).join(", ")
+    let mut errors = violated(text, Severity::Error);
+    if errors.contains(&"works_after_expiry") {
+        errors.retain(|name| !["holder_in_between", "starts_after_expiry"].contains(name));
+    }
+    errors.join(", ")
 }
 
 #[test]
@@ -77,7 +82,7 @@ fn a_renewal_during_the_wait_does_not_count_as_after_the_stop() {
     assert_eq!(violated(&fixed, Severity::Harmless), ["release_overtakes_renewal", "key_left"]);
     assert_eq!(
         violated(&fixed, Severity::Warning),
-        ["holder_in_between", "acquired_after_own_release", "false_lock_taken"]
+        ["acquired_after_own_release", "false_lock_taken"]
     );
 }
 
@@ -98,7 +103,10 @@ fn a_limit_of_the_library_does_not_hide_the_same_harm_by_the_lifecycle() {
 fn options_and_faults_change_the_verdict() {
     let two_holders = TWO_HOLDERS;
     for (field, expected) in [
-        ("lifecycle.on_failure = 'quit'", "renewer_dies"),
+        (
+            "lifecycle.on_failure = 'quit'\nlifecycle.work_ends = 'never'",
+            "renewer_dies, works_after_expiry",
+        ),
         ("lifecycle.on_failure = 'quit'\nlifecycle.work_ends = 'at_expiry'", ""),
         ("lifecycle.on_failure = 'stop'", ""),
         ("faults = ['amnesia']", two_holders),
@@ -179,13 +187,16 @@ fn further_tries_do_harm_only_if_a_clean_up_can_overtake_them() {
         (format!("{LOCK}{careful}timeouts.command = 'never'"), TWO_HOLDERS),
         (format!("{LOCK}{careful}options.tries = 1"), ""),
         (format!("library = 'node-redlock'\nttl = '8s'\n{careful}"), ""),
-        ("library = 'rslock'\nnodes = 1\nttl = '8s'".to_owned(), TWO_HOLDERS),
+        (
+            "library = 'rslock'\nnodes = 1\nttl = '8s'".to_owned(),
+            "two_holders, held_without_majority, holder_in_between",
+        ),
     ] {
         assert_eq!(errors(&lock), expected, "{lock}");
     }
     // On one connection that does not fail, the clean-up stays ahead of the next try.
     let using: Description = "library = 'rslock'\nnodes = 1\nttl = '8s'".parse().unwrap();
-    let mut settings = using.searches().pop().unwrap().settings;
+    let mut settings = using.searches().into_iter().nth_back(2).unwrap().settings;
     settings.faults.resets = 0;
     let report = search_case(&Scope::new(settings).unwrap(), &CONTROL).unwrap();
     assert!(!report.seen_broken.contains(&Property::ValidityBacked));
@@ -197,10 +208,11 @@ fn late_grants_and_tied_votes_are_found_where_the_library_has_them() {
         [("redis-py", true), ("bsm-redislock", true), ("node-redlock", true), ("go-redsync", false)]
     {
         let text = format!(
-            "library = '{library}'\nnodes = 1\nttl = '8s'\nrenew_every = 'never'\ntimeouts.command = 'never'"
+            "library = '{library}'\nnodes = 1\nttl = '8s'\nrenew_every = 'never'\ntimeouts.command = 'never'\n\
+             lifecycle.work_ends = 'never'"
         );
         assert_eq!(
-            violated(&text, Severity::Warning).contains(&"starts_after_expiry"),
+            violated(&text, Severity::Error).contains(&"starts_after_expiry"),
             is_accepted,
             "{library}"
         );
@@ -253,9 +265,11 @@ fn the_checker_has_the_faults_of_the_simulator() {
         let simulated = description.with_faults().faults;
         // Without a pool, the simulator ends a connection on which a message was lost.
         assert_eq!(simulated.resets > 0, description.scope.ordered(), "{library:?}");
+        let searched = Vec::from_iter(description.searches().iter().map(|it| it.settings.faults));
+        // A pause has a search of its own.
+        assert!(searched.contains(&Faults { pauses: 0, ..simulated }), "{library:?}");
         assert!(
-            description.searches().iter().any(|search| search.settings.faults == simulated),
-            "{library:?}"
+            searched.iter().any(|faults| faults.pauses == simulated.pauses && faults.pauses > 0)
         );
     }
 }

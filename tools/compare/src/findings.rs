@@ -109,7 +109,7 @@ fn missing_fault(fault: tester::Fault, description: &Description) -> Option<&'st
     use tester::Fault::*;
     let lists = |fault| description.faults.contains(&fault);
     match fault {
-        Pause => (!lists(Fault::Pause)).then_some("a pause, which `faults` does not list"),
+        Pause => (!description.has_pauses).then_some("a pause, whose effect the file accepts"),
         Amnesia => (!lists(Fault::Amnesia) && !lists(Fault::Failover))
             .then_some("a server that loses its data, which `faults` does not list"),
         Term => Some("SIGTERM, which the model does not have"),

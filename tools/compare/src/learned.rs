@@ -172,7 +172,7 @@ fn text(fields: &[Observation], errors: &BTreeSet<&str>, library: Library) -> St
         (
             "assumed",
             with(Basis::Assumed),
-            "`check` says \"partly checked\" until you have confirmed these fields, and removed them from this list.",
+            "`check` does not pass until you have confirmed these fields, and removed them from this list.",
         ),
         (
             "not_observed",
@@ -182,7 +182,7 @@ fn text(fields: &[Observation], errors: &BTreeSet<&str>, library: Library) -> St
         (
             "found",
             Vec::from_iter(errors.iter().copied()),
-            "The program has these errors, so `check` fails, or says \"partly checked\". Remove them when `leasehold test` passes.",
+            "The program has these errors, so `check` does not pass. Remove them when `leasehold test` passes.",
         ),
     ];
     for (name, items, comment) in lists.iter().filter(|(_, items, _)| !items.is_empty()) {

@@ -190,7 +190,7 @@ impl Suspects<'_> {
 
     fn work_ends(&self) -> Vec<&'static str> {
         // A library's function that runs the work sets this, and the file may not.
-        let is_set = self.0.description.scope.settings().work_ends.is_some();
+        let is_set = !self.0.description.omits_end_of_work;
         if is_set && self.0.get(WORK_ENDS).is_none() { Vec::new() } else { vec![WORK_ENDS] }
     }
 

@@ -166,9 +166,10 @@ fn an_allowed_hazard_still_contradicts_but_one_that_was_seen_once_does_not() {
 #[test]
 fn a_finding_needs_faults_that_the_file_has() {
     let paused = |text: &str| Case::new(text).finds(Hazard::WorksAfterPause, "pause work#1");
-    assert_eq!(paused(FIXED).relation(), Relation::NotCovered);
-    assert_eq!(paused(FIXED).names(Standing::NotObserved), [WORK_ENDS]);
-    assert_eq!(paused(&format!("faults = ['pause']\n{FIXED}")).relation(), Relation::Contradicts);
+    let accepted = format!("properties.allow = ['works_after_pause']\n{FIXED}");
+    assert_eq!(paused(&accepted).relation(), Relation::NotCovered);
+    assert_eq!(paused(&accepted).names(Standing::NotObserved), [WORK_ENDS]);
+    assert_eq!(paused(FIXED).relation(), Relation::Contradicts);
     for (hazard, faults) in [
         (Hazard::WorksAfterRefusedRenewal, "amnesia renew#1"),
         (Hazard::TwoHolders, "term work#1"),

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use leasehold_history::Cause;
+
 use crate::servers::Nodes;
 
 const HELP: &[&str] = &[
@@ -61,7 +63,14 @@ fn execute(nodes: &mut Nodes, words: &[&str]) -> Result<String, String> {
             return Err(format!("{problem} '{name}'. Try FAKE HELP."));
         }
     }
-    nodes.note_fault(format!("FAKE {}", words.join(" ")));
+    let cause = match (name.as_str(), words.len()) {
+        ("JUMP", _) => Some(Cause::ClockJumped),
+        ("AMNESIA" | "FAILOVER", _) | ("RESTART", 3) => Some(Cause::RestartedEmpty),
+        _ => None,
+    };
+    if let Some(cause) = cause {
+        nodes.note_fault(format!("FAKE {}", words.join(" ")), cause);
+    }
     Ok("+OK\r\n".to_owned())
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use leasehold::testing::server::{Change, Server, StoredValue};
-use leasehold_history::{ChangedKey, Event, History, Note, Options, Request};
+use leasehold_history::{Cause, ChangedKey, Event, History, Note, Options, Request};
 
 use crate::LockReport;
 use crate::refusals::Refusals;
@@ -18,7 +18,7 @@ pub(crate) struct Observer {
     started_us: i64,
     /// Orders what happens in the same microsecond.
     line: u64,
-    faults: Vec<(i64, String)>,
+    faults: Vec<(i64, String, Cause)>,
     pub(crate) refusals: Refusals,
 }
 
@@ -100,8 +100,8 @@ impl Observer {
         self.history.event(node, Event::Emptied, Some(self.at(now)), self.line);
     }
 
-    pub(crate) fn note_fault(&mut self, now: Duration, command: String) {
-        self.faults.push((self.at(now), command));
+    pub(crate) fn note_fault(&mut self, now: Duration, command: String, cause: Cause) {
+        self.faults.push((self.at(now), command, cause));
     }
 
     pub(crate) fn report(&self, now: Duration) -> LockReport {

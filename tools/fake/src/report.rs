@@ -110,10 +110,10 @@ pub struct Overlap {
     /// When one of them released the lock or its TTL was over. This may be in the future; `None` if
     /// neither has a TTL.
     pub until_ms: Option<f64>,
-    /// The last `FAKE` command since the first lease began.
+    /// The last `FAKE` command that can remove keys, since the first lease began.
     pub fault: Option<String>,
-    /// Why the first client lost its key, if that is known.
-    pub cause: Option<Cause>,
+    /// Why the first client lost its key.
+    pub cause: Cause,
 }
 
 /// A renewal arrived after the release of the same lease. Some libraries report that another client

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 use leasehold::testing::server::{
     ConnectionId, LuaScripts, Options, Server, ServerClock, State, parse_request,
 };
+use leasehold_history::Cause;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -367,10 +368,10 @@ impl Nodes {
 
     // ---- faults ------------------------------------------------------------------------------
 
-    /// Notes a command that may explain what happens to locks afterwards.
-    pub(crate) fn note_fault(&mut self, command: String) {
+    /// Notes a command that can remove keys, and the failure that a lease then has.
+    pub(crate) fn note_fault(&mut self, command: String, cause: Cause) {
         let now = self.now();
-        self.observer.note_fault(now, command);
+        self.observer.note_fault(now, command, cause);
     }
 
     /// Moves the clock of a server.

@@ -15,8 +15,8 @@ use crate::report::{
 pub(crate) struct Summary<'a> {
     pub(crate) started_us: i64,
     pub(crate) now_us: i64,
-    /// The `FAKE` commands, by time.
-    pub(crate) faults: &'a [(i64, String)],
+    /// The `FAKE` commands that can remove keys, by time, each with the failure that it gives a lease.
+    pub(crate) faults: &'a [(i64, String, Cause)],
 }
 
 fn ms(us: i64) -> f64 {
@@ -118,12 +118,10 @@ impl Summary<'_> {
         if believed_until(lease).is_some_and(|until| until <= from) {
             return None;
         }
-        let fault = self.faults.iter().rfind(|(at, _)| (lease.start..=from).contains(at));
+        let fault = self.faults.iter().rfind(|(at, ..)| (lease.start..=from).contains(at));
         let incident = lease.incidents.iter().find(|it| it.second_holder.is_some());
-        // A client has removed the key, and its holder never came back: a clean-up between tests.
-        if incident.is_none() && fault.is_none() {
-            return None;
-        }
+        // Without either, a client has removed the key, and its holder never came back: a clean-up between tests.
+        let cause = incident.map(|it| it.cause).or(fault.map(|(.., cause)| *cause))?;
         let other = of_key.iter().rfind(|it| it.start <= from && it.token == second.token);
         let until = other.into_iter().chain([&lease]).filter_map(|it| believed_until(it)).min();
         Some(Overlap {
@@ -132,8 +130,8 @@ impl Summary<'_> {
             other: holder(&second.token),
             from_ms: self.time(from),
             until_ms: until.map(|at| self.time(at.max(from))),
-            fault: fault.map(|(_, command)| command.clone()),
-            cause: incident.map(|incident| incident.cause),
+            fault: fault.map(|(_, command, _)| command.clone()),
+            cause,
         })
     }
 

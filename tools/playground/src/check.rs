@@ -15,7 +15,7 @@ use crate::{Error, Reply};
 pub(crate) fn check(description: &Description, max_states: usize) -> Result<Outcome, Error> {
     verdict::ensure_checkable(description).map_err(Error::invalid)?;
     let mut found = verdict::check(description, &BreadthFirst { description, max_states })?;
-    found.add_known_errors(description);
+    found.add_reservations(description);
     let ticks = verdict::ticks(&description.mapping());
     let faults = verdict::faults(&found.searches);
     let needless = verdict::needless(&found.needless).map_or(String::new(), |text| text + " ");

@@ -20,8 +20,6 @@ pub(crate) struct Outcome {
     truncated: bool,
     /// The searches of the checker that have ended.
     searches: Vec<Searched>,
-    /// Whether a pass is only partly checked.
-    has_assumptions: bool,
     /// What else the verdict covers and assumes.
     scope: Vec<String>,
     /// Of the simulator's runs, in hexadecimal.
@@ -77,7 +75,6 @@ impl Outcome {
         Outcome {
             status: if has_failed { Status::Fails } else { Status::Incomplete },
             lock: summary(description),
-            has_assumptions: description.has_assumptions(),
             findings: verdict.violations().iter().map(finding).collect(),
             cautions: description.assumption().into_iter().chain(description.cautions()).collect(),
             unchecked: verdict.unchecked.clone(),

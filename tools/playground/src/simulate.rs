@@ -35,6 +35,7 @@ pub(crate) fn simulate(description: &Description, seeds: Range<u64>) -> Result<O
     verdict.require_seen(
         &[lock.unseen(&results.stats), lock.unseen_progress(&results.stats)].concat(),
     );
+    verdict.add_reservations(description);
     let faults: Vec<&str> = lock.faults().map(leasehold_sim::Fault::name).collect();
     let method = format!(
         "Simulated: seeds {:?} with the exact durations and 1 to 3 clients; leases: {}, \

@@ -92,7 +92,7 @@ fn new_prefix(path: &Path, taken: &mut BTreeSet<String>) -> String {
 /// Runs all searches of a description.
 fn check(description: &Description, limits: &Limits, quiet: bool) -> Result<Checked, Failure> {
     let mut found = verdict::check(description, &LimitedSearcher::new(limits, quiet))?;
-    found.add_known_errors(description);
+    found.add_reservations(description);
     let mut outcome = Outcome::of_description(&found, description);
     let mapping = description.mapping();
 

@@ -121,7 +121,7 @@ impl Overview {
                 }
                 ExitStatus::Success
                 | ExitStatus::Failed
-                | ExitStatus::Truncated
+                | ExitStatus::Incomplete
                 | ExitStatus::Unsuitable => None,
             }
         })

@@ -7,11 +7,14 @@ use leasehold_history::{
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::{Value, json};
 
+use super::Gaps;
+use crate::exit::ExitStatus;
+
 const VERSION: u32 = 1;
 /// In the text of a caveat. Other fields have all of them.
 const LIST_ITEMS: usize = 10;
 
-pub(super) struct Document<'a>(pub(super) &'a Summary<'a>);
+pub(super) struct Document<'a>(pub(super) &'a Summary<'a>, pub(super) &'a Gaps);
 
 /// Builds one item at a time: thousands of findings as [`Value`]s would take more memory than the history.
 struct List<I>(I);
@@ -24,11 +27,12 @@ impl<I: Iterator<Item = Value> + Clone> Serialize for List<I> {
 
 impl Serialize for Document<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let summary = self.0;
+        let Document(summary, gaps) = *self;
         let report = &summary.reading.report;
         let verdict = match summary.failures() {
-            0 if super::is_truncated(summary.reading) => "truncated",
-            0 if report.keys.is_empty() => "no_locks_seen",
+            0 if gaps.is_truncated => "truncated",
+            0 if gaps.has_checked_nothing => "no_locks_seen",
+            0 if !gaps.names.is_empty() => "partly_checked",
             0 => "passed",
             _ => "failed",
         };
@@ -49,6 +53,8 @@ impl Serialize for Document<'_> {
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("version", &VERSION)?;
         map.serialize_entry("verdict", verdict)?;
+        map.serialize_entry("passed", &(gaps.status(summary) == ExitStatus::Success))?;
+        map.serialize_entry("gaps", &gaps.names)?;
         map.serialize_entry("failures", &summary.failures())?;
         map.serialize_entry("findings", &List(findings))?;
         map.serialize_entry("possible_findings", &List(possible))?;
@@ -144,6 +150,7 @@ pub(crate) fn all_waits(waits: &Waits) -> Value {
         "open": waits.open,
         "longest_us": waits.longest,
         "longest_silence_us": waits.longest_silence(),
+        "longest_free_us": waits.longest_free,
         "may_be_merged": waits.may_be_merged,
     })
 }

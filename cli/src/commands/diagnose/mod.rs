@@ -18,7 +18,7 @@ use std::path::PathBuf;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use leasehold_history::monitor::Reading;
-use leasehold_history::{Cause, Options, Summary, SummaryOptions};
+use leasehold_history::{Allowed, Options, Summary, SummaryOptions};
 use leasehold_model::description::Library;
 use strum::VariantArray;
 
@@ -41,9 +41,9 @@ pub(crate) struct DiagnoseArgs {
     /// for each pattern
     #[arg(long = "key", value_name = "PATTERN")]
     keys: Vec<String>,
-    /// Report this failure, but do not exit with 1 for it. Repeat it, or separate names by commas
+    /// Accept this failure, or this gap in what was checked. Repeat it, or separate names by commas
     #[arg(long, value_name = "FAILURE", value_delimiter = ',')]
-    allow: Vec<Cause>,
+    allow: Vec<Allowed>,
     /// Show all causes, keys and examples
     #[arg(long, short, help_heading = OUTPUT)]
     verbose: bool,
@@ -74,8 +74,44 @@ pub(crate) struct DiagnoseArgs {
 /// Begins the caveat of a capture that was cut short.
 const TRUNCATED: &str = "TRUNCATED: ";
 
-fn is_truncated(reading: &Reading) -> bool {
-    reading.warnings.iter().any(|warning| warning.starts_with(TRUNCATED))
+/// What the logs leave unchecked.
+struct Gaps {
+    is_truncated: bool,
+    has_checked_nothing: bool,
+    /// The values of `--allow` that would accept the rest.
+    names: Vec<&'static str>,
+}
+
+impl Gaps {
+    fn new(summary: &Summary<'_>, allowed: &[Allowed]) -> Gaps {
+        let is_open = |name: &&str| allowed.iter().all(|it| it.name() != *name);
+        Gaps {
+            is_truncated: summary.reading.warnings.iter().any(|it| it.starts_with(TRUNCATED)),
+            has_checked_nothing: summary.has_checked_nothing(),
+            names: summary.gaps().into_iter().filter(is_open).collect(),
+        }
+    }
+
+    fn status(&self, summary: &Summary<'_>) -> ExitStatus {
+        let has_gap = self.is_truncated || self.has_checked_nothing || !self.names.is_empty();
+        ExitStatus::of(summary.failures() == 0, has_gap)
+    }
+
+    /// The last line of a result that neither fails nor passes.
+    fn advice(&self) -> String {
+        if self.is_truncated {
+            "Not passed: the capture was cut short. Remove the cause above, and capture again."
+                .to_owned()
+        } else if self.has_checked_nothing {
+            "Not passed: no lease was seen. Record all servers while a lock is taken, and name it with --key."
+                .to_owned()
+        } else {
+            let names = self.names.join(",");
+            format!(
+                "Not passed: a failure may be hidden. Follow the warnings, or accept that with --allow {names}"
+            )
+        }
+    }
 }
 
 /// Runs the command.
@@ -98,18 +134,23 @@ pub(crate) fn run(args: &DiagnoseArgs) -> Result<ExitStatus, Failure> {
 
 fn present(args: &DiagnoseArgs, reading: &Reading) -> Result<ExitStatus, Failure> {
     let options = SummaryOptions {
-        allowed: &args.allow,
+        allowed: &Allowed::failures(&args.allow),
         patterns: &args.keys,
         shows_tokens: args.show_tokens,
         escape: words::escaped,
     };
     let summary = Summary::new(reading, options);
-    let mut output = crate::report::Report::new(json::Document(&summary));
+    let gaps = Gaps::new(&summary, &args.allow);
+    let status = gaps.status(&summary);
+    let mut output = crate::report::Report::new(json::Document(&summary, &gaps));
     text::add(&mut output, &summary, args.verbose);
     // A capture cannot be repeated, so its verdict is printed even if a file cannot be written.
     let written = write_files(args, &summary, |line| output.text(line));
+    if status == ExitStatus::Incomplete {
+        output.text(gaps.advice());
+    }
     output.print(args.json)?;
-    written.map(|()| ExitStatus::of(summary.failures() == 0, is_truncated(reading)))
+    written.map(|()| status)
 }
 
 fn write_files(

@@ -300,7 +300,12 @@ fn eviction(node: &Node, restart_guard: Option<Duration>) -> Option<Finding> {
                 None => (Level::Error, text),
             }
         }
-        (None, _) => (Level::Warning, "does not report whether it evicts keys".to_owned()),
+        (None, _) => {
+            let advice =
+                "run `doctor` as a user with +info, or ask your provider for the eviction policy";
+            let text = "does not report whether it evicts keys";
+            return Some(finding(Level::Warning, "eviction", text, advice));
+        }
         (Some(false), Some(true)) => {
             (Level::Note, format!("would evict locks ({policy}) if maxmemory were set"))
         }

@@ -98,6 +98,8 @@ pub(crate) struct DoctorArgs {
 #[derive(Serialize)]
 struct Diagnosis {
     suitable: bool,
+    /// What `doctor` could not look at. Unless this is empty, the servers are not called suitable.
+    not_checked: Vec<&'static str>,
     leases_can_start_in_s: Option<i64>,
     lock: Trial,
     fencing_works: Option<bool>,
@@ -134,11 +136,18 @@ pub(crate) fn run(args: &DoctorArgs) -> Result<ExitStatus, Failure> {
     findings.extend(lock.finding(&nodes, &args.trial_name(), args.prefix.is_some()));
     findings.sort_by_key(|finding| finding.level);
     let fencing_works = lock.fencing_works(&nodes);
-    let suitable = findings.iter().all(|finding| finding.level != Level::Error);
+    let has_error = findings.iter().any(|finding| finding.level == Level::Error);
+    let not_checked = if has_error { Vec::new() } else { not_checked(&nodes, &lock) };
+    let status = if has_error {
+        ExitStatus::Unsuitable
+    } else {
+        ExitStatus::of(true, !not_checked.is_empty())
+    };
     // What follows from a failure is of interest only once the locks work.
-    let deployment = Deployment::new(&nodes, &settings).filter(|_| suitable);
+    let deployment = Deployment::new(&nodes, &settings).filter(|_| !has_error);
     let diagnosis = Diagnosis {
-        suitable,
+        suitable: status == ExitStatus::Success,
+        not_checked,
         leases_can_start_in_s,
         lock,
         fencing_works,
@@ -147,7 +156,16 @@ pub(crate) fn run(args: &DoctorArgs) -> Result<ExitStatus, Failure> {
         nodes,
     };
     report(&diagnosis).print(args.json)?;
-    Ok(if suitable { ExitStatus::Success } else { ExitStatus::Unsuitable })
+    Ok(status)
+}
+
+fn not_checked(nodes: &[Node], lock: &Trial) -> Vec<&'static str> {
+    let servers = || nodes.iter().flat_map(Node::shards);
+    let gaps = [
+        (!matches!(lock, Trial::Passed), "whether a lock can be taken"),
+        (servers().any(|it| it.info.evicts().is_none()), "whether the servers evict keys"),
+    ];
+    gaps.into_iter().filter_map(|(is_open, what)| is_open.then_some(what)).collect()
 }
 
 impl DoctorArgs {
@@ -292,8 +310,9 @@ fn report(diagnosis: &Diagnosis) -> Report<&Diagnosis> {
     if let Some(deployment) = &diagnosis.deployment {
         report.text(deployment.text());
     }
-    report.text(if diagnosis.suitable && !matches!(diagnosis.lock, Trial::Passed) {
-        coloured(Level::Warning, "No error in the settings, but NO LOCK WAS TRIED.")
+    report.text(if !diagnosis.not_checked.is_empty() {
+        let open = diagnosis.not_checked.join(", and ");
+        coloured(Level::Warning, &format!("NOT CHECKED: {open}. Follow the warnings above."))
     } else if diagnosis.deployment.as_ref().is_some_and(Deployment::has_avoidable_risk) {
         coloured(Level::Warning, "Locks work, but can have TWO HOLDERS.")
     } else if diagnosis.suitable {

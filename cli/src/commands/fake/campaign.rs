@@ -76,8 +76,10 @@ pub(super) async fn run(
     if !campaign.messages.is_empty() {
         cases.push(verdict::test_case("faults", &campaign.messages));
     }
-    let has_failed = !campaign.failed_seeds.is_empty() || has_error(&campaign.messages);
-    let status = ExitStatus::of(!has_failed, campaign.truncated);
+    let of_runs = campaign.runs.iter().map(|run| verdict::status(&run.messages));
+    let status = of_runs
+        .fold(verdict::status(&campaign.messages), ExitStatus::and)
+        .and(ExitStatus::of(true, campaign.truncated));
     campaign.passed = status == ExitStatus::Success;
     campaign.report(args, status).print(args.json)?;
     report::draw(&campaign.example().observed.locks, args)?;
@@ -113,7 +115,7 @@ impl Campaign {
     fn report(&self, args: &FakeArgs, status: ExitStatus) -> Report<&Campaign> {
         let mut report = Report::new(self);
         report.text(self.headline(args, status));
-        if status == ExitStatus::Success && !self.has_no_lock() {
+        if status == ExitStatus::Success {
             report.text(self.races());
         }
         if self.truncated {
@@ -176,12 +178,13 @@ impl Campaign {
     }
 
     fn headline(&self, args: &FakeArgs, status: ExitStatus) -> String {
-        if status == ExitStatus::Success && self.has_no_lock() {
+        if status == ExitStatus::Incomplete && self.has_no_lock() {
             return "Nothing checked: the command ran, but no lock was seen".to_owned();
         }
         let mut verdict = match status {
             ExitStatus::Success => "Passed",
-            ExitStatus::Truncated => "Stopped",
+            ExitStatus::Incomplete if self.truncated => "Stopped",
+            ExitStatus::Incomplete => "Partly checked",
             ExitStatus::Failed | ExitStatus::Unsuitable => "FAILED",
         }
         .to_owned();
@@ -231,7 +234,7 @@ fn repeat(args: &FakeArgs, seed: u64) -> Option<String> {
     }
     args.faults.iter().for_each(|fault| option("fault", fault));
     args.keys.iter().for_each(|pattern| option("key", pattern));
-    args.allow.iter().for_each(|cause| option("allow", cause.name()));
+    args.allow.iter().for_each(|allowed| option("allow", allowed.name()));
     words.push(format!("-- {}", shell_command(&args.command)));
     Some(words.join(" "))
 }

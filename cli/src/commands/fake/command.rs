@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use super::FakeArgs;
 use super::nodes::{DRAIN, Nodes, Observed};
 use super::verdict::{self, Message};
-use crate::exit::Failure;
+use crate::exit::{ExitStatus, Failure};
 use crate::report::Level;
 use crate::secrets::program::masked_line;
 
@@ -89,7 +89,7 @@ pub(super) async fn run(
         _ = signals.next() => end = End::Interrupted,
         is_drained = nodes.drain() => if !is_drained {
             let text = format!("requests that arrive over {DRAIN:?} after the command's end are not checked");
-            messages.push(Message::new(Level::Warning, text, "use shorter faults"));
+            messages.push(Message::gap(text, "use shorter faults"));
         },
     }
     let mut observed = nodes.stop().await;
@@ -110,7 +110,7 @@ pub(super) async fn run(
     messages.sort_by_key(|message| message.level);
     Ok(Run {
         seed,
-        passed: !verdict::has_error(&messages) && end != End::Interrupted,
+        passed: verdict::status(&messages) == ExitStatus::Success && end != End::Interrupted,
         exit_code,
         timed_out: end == End::TimedOut,
         interrupted: end == End::Interrupted,

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::ArgPredicate::IsPresent;
-use leasehold_history::Cause;
+use leasehold_history::{Allowed, Cause};
 use leasehold_test_servers::TestServerError;
 use leasehold_test_servers::proxy::Rule;
 
@@ -61,9 +61,9 @@ pub(crate) struct FakeArgs {
     /// for each pattern
     #[arg(long = "key", value_name = "PATTERN")]
     keys: Vec<String>,
-    /// Report this failure, but do not exit with 1 for it. Repeat it, or separate names by commas
+    /// Accept this failure, or this gap in what was checked. Repeat it, or separate names by commas
     #[arg(long, value_name = "FAILURE", value_delimiter = ',')]
-    allow: Vec<Cause>,
+    allow: Vec<Allowed>,
     /// A program or test suite to run on the servers, and its arguments
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<OsString>,
@@ -85,6 +85,10 @@ pub(crate) struct FakeArgs {
 }
 
 impl FakeArgs {
+    fn allows(&self, cause: Cause) -> bool {
+        self.allow.contains(&Allowed::Failure(cause))
+    }
+
     /// How often the command runs. The output of a single run is passed on.
     fn runs(&self) -> u64 {
         self.seeds.as_ref().map_or(1, |seeds| seeds.0.end - seeds.0.start)
@@ -132,5 +136,5 @@ async fn serve(
     cases.push(verdict::test_case("locks", &messages));
     report::draw(&observed.locks, args)?;
     report::report(&observed, &messages).print(args.json)?;
-    Ok(ExitStatus::of(!verdict::has_error(&messages), false))
+    Ok(verdict::status(&messages))
 }

@@ -4,7 +4,7 @@ use leasehold_fake::{
     Finding, KeyLeft, LateRenewal, LeaseEnd, LeaseReport, LockReport, Overlap, Refused,
 };
 use leasehold_history::words::list;
-use leasehold_history::{Cause, LockFailure, Severity};
+use leasehold_history::{Allowed, Cause, LockFailure, Severity};
 use leasehold_test_servers::proxy::FaultCount;
 use leasehold_world::counted;
 use serde::{Serialize, Serializer};
@@ -13,6 +13,7 @@ use super::FakeArgs;
 use super::nodes::Observed;
 use super::report::{held, short};
 use crate::ci::{TestCase, TestResult};
+use crate::exit::ExitStatus;
 use crate::layout::printable;
 use crate::report::{Level, Report};
 
@@ -32,6 +33,8 @@ pub(super) struct Message {
     /// The failure to fix, if the message is about one.
     #[serde(serialize_with = "by_id")]
     failure: Option<LockFailure>,
+    /// Whether it says that something was not checked, which keeps the run from passing.
+    pub(super) is_gap: bool,
     /// Equal in messages that differ only in their keys and figures.
     #[serde(skip)]
     pub(super) kind: String,
@@ -44,7 +47,26 @@ fn by_id<S: Serializer>(failure: &Option<LockFailure>, serializer: S) -> Result<
 impl Message {
     pub(super) fn new(level: Level, text: impl Into<String>, advice: &str) -> Message {
         let text = text.into();
-        Message { level, kind: text.clone(), text, advice: advice.to_owned(), failure: None }
+        Message {
+            level,
+            kind: text.clone(),
+            text,
+            advice: advice.to_owned(),
+            failure: None,
+            is_gap: false,
+        }
+    }
+
+    pub(super) fn gap(text: impl Into<String>, advice: &str) -> Message {
+        Message { is_gap: true, ..Message::new(Level::Warning, text, advice) }
+    }
+
+    /// A gap that `--allow name` accepts.
+    fn named_gap(name: &'static str, text: String, advice: &str, args: &FakeArgs) -> Message {
+        if args.allow.contains(&Allowed::Gap(name)) {
+            return Message::new(Level::Note, text, "");
+        }
+        Message::gap(text, &format!("{advice} To accept that: `--allow {name}`."))
     }
 
     fn about(self, failure: LockFailure) -> Message {
@@ -62,6 +84,10 @@ impl Message {
 
 pub(super) fn has_error(messages: &[Message]) -> bool {
     messages.iter().any(|message| message.level == Level::Error)
+}
+
+pub(super) fn status(messages: &[Message]) -> ExitStatus {
+    ExitStatus::of(!has_error(messages), messages.iter().any(|message| message.is_gap))
 }
 
 /// Ends a report with the hint for the worst failure among the messages.
@@ -85,10 +111,11 @@ pub(super) fn test_case(name: &str, messages: &[Message]) -> TestCase {
             lines.extend((!message.advice.is_empty()).then(|| format!("→ {}", message.advice)));
         }
     }
-    let result = match (has_error(messages), lines.is_empty()) {
-        (true, _) => TestResult::Failed,
-        (false, false) => TestResult::Warning,
-        (false, true) => TestResult::Passed,
+    let result = match status(messages) {
+        ExitStatus::Failed | ExitStatus::Unsuitable => TestResult::Failed,
+        ExitStatus::Incomplete => TestResult::Error,
+        ExitStatus::Success if lines.is_empty() => TestResult::Passed,
+        ExitStatus::Success => TestResult::Warning,
     };
     let mut lines = lines.into_iter();
     TestCase {
@@ -103,15 +130,8 @@ pub(super) fn test_case(name: &str, messages: &[Message]) -> TestCase {
     }
 }
 
-/// A test suite destroys leases on purpose, so only a campaign takes every loss for an error.
 fn level(cause: Cause, args: &FakeArgs) -> Level {
-    let is_bug = matches!(cause, Cause::RenewalAfterOwnRelease | Cause::DeletedByAnothersRelease);
-    match cause.severity() {
-        _ if args.allow.contains(&cause) => Level::Note,
-        Severity::Error if is_bug || args.seeds.is_some() => Level::Error,
-        Severity::Error | Severity::Warning => Level::Warning,
-        Severity::Note => Level::Note,
-    }
+    if args.allows(cause) { Level::Note } else { cause.severity().into() }
 }
 
 /// What went wrong with locks, with at most one message of each kind and level.
@@ -128,10 +148,8 @@ pub(super) fn of_locks(observed: &Observed, args: &FakeArgs) -> Vec<Message> {
     let unclassified = locks.unclassified.iter().map(|it| {
         let count = counted(it.count, "command");
         let text = format!("{count} on {} not understood: {}", it.lock, it.command);
-        if is_on_set(&it.command) {
-            return Message::new(Level::Error, text, USE_REAL_SERVERS);
-        }
-        Message::new(Level::Warning, text, "a failure of this lock may go unnoticed")
+        let advice = format!("A failure of this lock may go unnoticed. {USE_REAL_SERVERS}");
+        Message::named_gap("unclassified", text, &advice, args)
     });
     messages.extend(first_of("unclassified", unclassified));
     let on_one_node = locks.locks_on_one_node.iter().map(|lock| {
@@ -142,8 +160,8 @@ pub(super) fn of_locks(observed: &Observed, args: &FakeArgs) -> Vec<Message> {
     messages.extend(first_of("key left", locks.keys_left.iter().map(key_left)));
     if locks.forgotten > 0 {
         let text = format!("{} not followed to the end", counted(locks.forgotten, "lease"));
-        let advice = "hold fewer locks at the same time";
-        messages.push(Message::new(Level::Warning, text, advice).of_kind("forgotten"));
+        let advice = "Hold fewer locks at the same time.";
+        messages.push(Message::named_gap("forgotten", text, advice, args).of_kind("forgotten"));
     }
     messages
 }
@@ -155,6 +173,7 @@ fn first_of(kind: &str, messages: impl Iterator<Item = Message>) -> Vec<Message>
     let join = |same: &[Message]| {
         let mut first = Message::new(same[0].level, &same[0].text, &same[0].advice).of_kind(kind);
         first.failure = same[0].failure;
+        first.is_gap = same.iter().any(|message| message.is_gap);
         if same.len() > 1 {
             first.text += &format!(" (and {} more; --json has all)", same.len() - 1);
         }
@@ -189,18 +208,19 @@ pub(super) fn no_lock(locks: &LockReport, args: &FakeArgs) -> Option<Message> {
             "check the pattern against the whole key",
         ),
         (_, 0) => ("no client acquired one", "run code that takes a lock"),
-        _ => ("keys were created, but none was renewed or released", ""),
+        _ => (
+            "keys were created, but none was renewed or released",
+            "run code that also releases its lock",
+        ),
     };
-    let level = if args.seeds.is_some() { Level::Error } else { Level::Warning };
-    Some(Message::new(level, format!("no locks seen: {reason}"), advice))
+    Some(Message::gap(format!("no locks seen: {reason}"), advice))
 }
 
 /// Names the faults that were never injected.
 pub(super) fn of_faults(faults: &[FaultCount], args: &FakeArgs) -> Vec<Message> {
     let mut messages = Vec::new();
     if args.seeds.is_some() && faults.iter().all(|count| count.injected == 0) {
-        messages.push(Message::new(
-            Level::Error,
+        messages.push(Message::gap(
             "no fault was injected, so no race was tested",
             "`leasehold test -- COMMAND` aims its faults at the commands of the lock.",
         ));
@@ -213,18 +233,9 @@ pub(super) fn of_faults(faults: &[FaultCount], args: &FakeArgs) -> Vec<Message> 
                 "raise its probability, or lower its number",
             ),
         };
-        let text = format!("the fault '{}' matched {what}", count.fault);
-        messages.push(Message::new(Level::Warning, text, advice));
+        messages.push(Message::gap(format!("the fault '{}' matched {what}", count.fault), advice));
     }
     messages
-}
-
-/// Whether a command, or one that its script calls, is for a set or a sorted set. Each member of such a lock is a
-/// holder, so a command that is not understood can hide a whole lease.
-fn is_on_set(command: &str) -> bool {
-    const OF_SETS: [&str; 6] = ["SADD", "SCARD", "SISMEMBER", "SMOVE", "SPOP", "SREM"];
-    let mut names = command.split(|letter: char| !letter.is_ascii_uppercase());
-    names.any(|name| name.starts_with('Z') || OF_SETS.contains(&name))
 }
 
 fn missing_commands(locks: &LockReport) -> impl Iterator<Item = &Refused> {
@@ -249,7 +260,7 @@ fn refusals(locks: &LockReport, args: &FakeArgs) -> Vec<Message> {
         };
         let text = format!("{}, needed by {user}", lack(&on_locks));
         let advice = format!("{USE_REAL_SERVERS} If that is no lock, name your locks with --key.");
-        messages.push(Message::new(Level::Error, text, &advice).of_kind(&lack(&on_locks)));
+        messages.push(Message::gap(text, &advice).of_kind(&lack(&on_locks)));
     }
     if !others.is_empty() {
         let text = format!("{}, which the program has sent", lack(&others));
@@ -261,7 +272,7 @@ fn refusals(locks: &LockReport, args: &FakeArgs) -> Vec<Message> {
 /// The history's remedy, unless the user has accepted the cause.
 fn advice(cause: Cause, locks: &LockReport, args: &FakeArgs) -> String {
     match locks.findings.iter().find(|finding| finding.cause == cause) {
-        _ if args.allow.contains(&cause) => String::new(),
+        _ if args.allows(cause) => String::new(),
         Some(finding) => finding.advice.clone(),
         None => leasehold_history::advice(cause, &[]),
     }
@@ -271,36 +282,27 @@ fn overlaps(locks: &LockReport, args: &FakeArgs) -> Vec<Message> {
     let mut overlaps: Vec<&Overlap> = locks.overlaps.iter().collect();
     overlaps.sort_by_key(|overlap| overlap.cause);
     let of_cause = |alike: &[&Overlap]| {
-        let kind = format!("overlap {}", alike[0].cause.map_or("", Cause::name));
+        let kind = format!("overlap {}", alike[0].cause.name());
         first_of(&kind, alike.iter().map(|each| overlap(each, locks, args)))
     };
     overlaps.chunk_by(|a, b| a.cause == b.cause).flat_map(of_cause).collect()
 }
 
 fn overlap(overlap: &Overlap, locks: &LockReport, args: &FakeArgs) -> Message {
-    let Overlap { lock, from_ms, .. } = overlap;
+    let Overlap { lock, from_ms, cause, .. } = overlap;
     let (holder, other) = (short(&overlap.holder), short(&overlap.other));
     let both = match overlap.until_ms {
         Some(until_ms) => format!("both have it for {:.1} ms", until_ms - from_ms),
         None => "neither has a TTL".to_owned(),
     };
     let after = overlap.fault.as_ref().map(|fault| format!("After {fault}, ")).unwrap_or_default();
-    let mut text = format!(
-        "{} {after}{other} got {lock} at {from_ms:.1} ms, while {holder} held it; {both}.",
-        LockFailure::TwoHolders.labelled()
+    let text = format!(
+        "{} {after}{other} got {lock} at {from_ms:.1} ms, while {holder} held it; {both}. Cause: {}",
+        LockFailure::TwoHolders.labelled(),
+        cause.failure().labelled()
     );
-    if let Some(cause) = overlap.cause {
-        text += &format!(" Cause: {}", cause.failure().labelled());
-    }
-    let root = overlap.cause.map_or(LockFailure::TwoHolders, Cause::failure);
-    let advice = overlap.cause.map_or(root.remedy().to_owned(), |cause| advice(cause, locks, args));
-    let is_allowed = overlap.cause.is_some_and(|cause| args.allow.contains(&cause));
-    let level = match overlap.fault {
-        _ if is_allowed => Level::Note,
-        Some(_) if args.seeds.is_none() => Level::Warning,
-        Some(_) | None => Level::Error,
-    };
-    Message::new(level, text, &advice).about(root)
+    let level = if args.allows(*cause) { Level::Note } else { Level::Error };
+    Message::new(level, text, &advice(*cause, locks, args)).about(cause.failure())
 }
 
 fn late_renewals(locks: &LockReport, args: &FakeArgs) -> Vec<Message> {
@@ -357,17 +359,20 @@ fn cause(findings: &[Finding], observed: &Observed, args: &FakeArgs) -> Message 
         counted(seen + inferred, "lease"),
     );
     let mut level = level(*cause, args);
-    let has_overlap = locks.overlaps.iter().any(|overlap| overlap.cause == Some(*cause));
+    let has_overlap = locks.overlaps.iter().any(|overlap| overlap.cause == *cause);
     // The message about two holders has the remedy already.
     let mut advice = if has_overlap { String::new() } else { advice(*cause, locks, args) };
-    if args.allow.contains(cause) {
+    if args.allows(*cause) {
         // The user needs no explanation.
     } else if is_expiry(*cause) && may_all_be_abandoned_attempts(observed, args) {
-        level = Level::Warning;
         text += " No renewal was sent, and a fault has lost a message: the client may have given up \
                  its attempt without ever holding the lock.";
-        advice = "`leasehold test -- COMMAND` shows whether the program works without its lock."
-            .to_owned();
+        let advice = format!(
+            "`leasehold test -- COMMAND` shows whether the program works without its lock. To accept \
+             the doubt: `--allow {}`.",
+            cause.name()
+        );
+        return Message::gap(text, &advice).of_kind(cause.name()).about(cause.failure());
     } else if *cause == Cause::LongHold
         && !args.command.is_empty()
         && let Some(lease) = leaked(locks)

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use indicatif::HumanCount;
-use leasehold_model::description::{Description, Severity};
+use leasehold_model::description::{Caution, Description, Severity};
 use leasehold_model::recheck::Answer;
 use leasehold_model::verdict::{Status, needless, premises, summary};
 use leasehold_protocol::Micros;
@@ -79,15 +79,18 @@ impl Reply {
     }
 
     pub(super) fn result(&self) -> Status {
-        self.search().map_or(Status::Fails, Answer::status)
+        match self.search().map_or(Status::Fails, Answer::status) {
+            Status::Passes if !self.lock.gaps().is_empty() => Status::PartlyChecked,
+            status @ (Status::Fails
+            | Status::NotChecked
+            | Status::Incomplete
+            | Status::PartlyChecked
+            | Status::Passes) => status,
+        }
     }
 
     fn is_only_sampled(&self) -> bool {
         self.search().is_some_and(|answer| answer.is_only_sampled)
-    }
-
-    fn has_failing_program(&self) -> bool {
-        self.lock.cautions().iter().any(|it| it.id() == "found_in_the_program")
     }
 
     /// Whether a run shows the failure.
@@ -97,20 +100,16 @@ impl Reply {
     }
 
     pub(super) fn status(&self) -> ExitStatus {
-        match self.result() {
-            Status::Fails => ExitStatus::of(self.level() != Level::Error, false),
-            Status::NotChecked => ExitStatus::Failed,
-            Status::Incomplete => ExitStatus::Truncated,
-            Status::Passes => ExitStatus::Success,
-        }
+        // The file may accept the failure that was found.
+        let is_accepted = self.result() == Status::Fails && self.level() != Level::Error;
+        if is_accepted { ExitStatus::Success } else { self.result().into() }
     }
 
     pub(super) fn level(&self) -> Level {
         match (self.result(), self.found()) {
             (_, Some((_, Severity::Error))) | (Status::NotChecked, _) => Level::Error,
-            (Status::Passes, _) if self.has_failing_program() => Level::Warning,
             (Status::Passes, _) => Level::Ok,
-            (Status::Fails | Status::Incomplete, _) => Level::Warning,
+            (Status::Fails | Status::Incomplete | Status::PartlyChecked, _) => Level::Warning,
         }
     }
 
@@ -150,9 +149,11 @@ impl Reply {
             return format!("{subject} {what}{rating}");
         }
         match self.result() {
-            Status::Passes if self.has_failing_program() => {
+            Status::PartlyChecked => {
+                let gaps = Vec::from_iter(self.lock.gaps().iter().map(Caution::id));
                 format!(
-                    "partly checked: {asked} was not found in {subject}, but `init` saw the program fail"
+                    "partly checked: {asked} was not found in {subject}; follow its warnings, or accept them \
+                     with allow = {gaps:?} in [properties]"
                 )
             }
             Status::Passes if self.is_only_sampled() => {
@@ -221,7 +222,7 @@ impl Reply {
         if self.found().is_some() {
             return remarks;
         }
-        if self.result() == Status::Passes {
+        if matches!(self.result(), Status::Passes | Status::PartlyChecked) {
             let cautions = self.lock.assumption().into_iter().chain(self.lock.cautions());
             remarks
                 .extend(cautions.map(|it| (Level::Warning, format!("{} [{}]", it.text, it.id()))));
@@ -303,6 +304,7 @@ impl Reply {
             "result": match self.result() {
                 Status::Fails => "present",
                 Status::Passes => "absent",
+                Status::PartlyChecked => "partly_checked",
                 Status::NotChecked => "not_checked",
                 Status::Incomplete => "truncated",
             },

@@ -140,7 +140,8 @@ fn show(args: &ReplayArgs, mut run: Run, reply: Option<&Reply>) -> Result<Conclu
     let findings =
         of_whole_seed.unwrap_or_else(|| Findings::of(trace, &replayed.replay, lock.as_ref()));
     let bare_reply = reply.filter(|reply| !reply.has_run());
-    let status = bare_reply.map_or(findings.status(), Reply::status);
+    let of_run = findings.status().and(ExitStatus::of(true, run.is_never_acquired));
+    let status = bare_reply.map_or(of_run, Reply::status);
     // A run can have another error than the failure that the user has asked about.
     let deciding_reply = reply.filter(|reply| reply.status() == status);
     let sentence = deciding_reply.map_or_else(|| findings.verdict(), Reply::sentence_about_file);

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use leasehold_model::description::{Description, Severity};
+use leasehold_model::description::Severity;
 use leasehold_model::verdict::{fewer_servers, summary};
 use leasehold_sim::{Explanation, shrink_keeping_durations};
 use leasehold_world::{Trace, counted};
 
 use crate::exit::ExitStatus;
-use crate::lock::{by_cause, lanes, pass_word, same_cause};
+use crate::lock::{by_cause, lanes, same_cause};
 use crate::playback::findings::Findings;
 use crate::playback::source::Run;
 use crate::playback::timeline::settings;
@@ -41,7 +41,11 @@ pub(super) fn report(
 ) -> Report<()> {
     let mut report = Report::new(());
     let verdict = if findings.status() == ExitStatus::Success {
-        pass_word(run.lock.as_ref().is_some_and(Description::has_assumptions))
+        if run.is_never_acquired {
+            coloured(Level::Warning, "NOT CHECKED")
+        } else {
+            coloured(Level::Ok, "passes")
+        }
     } else {
         coloured(Level::Error, "FAILS")
     };

@@ -145,6 +145,12 @@ fn conclude(
     if stamp.is_whole() {
         found.require_seen(&unseen);
     }
+    if !stamped.is_of_this_build() && description.assumption().is_some() {
+        let text = "another build ran the seeds, and may have assumed that the work ends with the lease; \
+                    set lifecycle.work_ends, and run them again";
+        found.unchecked.push(text.to_owned());
+    }
+    found.add_reservations(description);
     let mut outcome = Outcome::of_description(&found, description);
     outcome.file = path.display().to_string();
     if stamped.is_of_this_build() {

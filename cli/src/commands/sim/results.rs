@@ -38,10 +38,8 @@ impl<S: Statistics> Stamped<S> {
     }
 
     pub(super) fn status(&self) -> ExitStatus {
-        ExitStatus::of(
-            self.results.failed == 0 && self.not_covered().is_empty(),
-            self.stamp.truncated,
-        )
+        let has_gap = self.stamp.truncated || !self.not_covered().is_empty();
+        ExitStatus::of(self.results.failed == 0, has_gap)
     }
 
     /// Adds the digest, and what the results lack.

@@ -63,6 +63,7 @@ impl Descriptions {
             is_replay: test.is_replay(),
             has_several_locks: locks.count() > 1,
             has_assumed_values: file.description.has_assumed_values(),
+            allows_assumed_values: file.description.allows_assumed_values(),
         })
     }
 }
@@ -88,6 +89,8 @@ pub(super) struct Described {
     has_several_locks: bool,
     #[serde(skip)]
     has_assumed_values: bool,
+    #[serde(skip)]
+    allows_assumed_values: bool,
 }
 
 /// A level, a text, and what to do, which may be empty.
@@ -97,7 +100,8 @@ impl Described {
     /// Whoever gives a description expects it to be compared, so one that rules nothing out does not pass.
     pub(super) fn verdict(&self) -> Headline {
         match self.comparison.check {
-            Status::Fails | Status::NotChecked => Headline::Failed,
+            Status::Fails => Headline::Failed,
+            Status::NotChecked | Status::PartlyChecked => Headline::PartlyChecked,
             Status::Incomplete => Headline::Inconclusive,
             Status::Passes if self.is_contradicted() => Headline::Failed,
             Status::Passes if self.has_gap() => Headline::PartlyChecked,
@@ -115,9 +119,9 @@ impl Described {
     }
 
     /// Whether a field is open that another test might observe. Nobody expects that of a replay.
-    fn has_gap(&self) -> bool {
+    pub(super) fn has_gap(&self) -> bool {
         let is_open = self.comparison.fields_with(Standing::NotObserved).next().is_some();
-        !self.is_replay && (is_open || self.has_assumed_values)
+        !self.is_replay && !self.allows_assumed_values && (is_open || self.has_assumed_values)
     }
 
     /// Its part of the first line.
@@ -125,7 +129,9 @@ impl Described {
         let file = &self.file;
         match self.comparison.check {
             Status::Fails => Some(format!("{file} fails `check`")),
-            Status::NotChecked => Some(format!("`check` proves nothing about {file}")),
+            Status::NotChecked | Status::PartlyChecked => {
+                Some(format!("`check` proves nothing about {file}"))
+            }
             Status::Incomplete => Some(format!("the check of {file} was stopped")),
             Status::Passes if self.is_contradicted() => {
                 Some(format!("the program contradicts {file}"))
@@ -196,7 +202,7 @@ impl Described {
                 Level::Warning,
                 format!("Unless you stopped it, see whether {command} has enough memory."),
             ),
-            Status::Fails | Status::NotChecked => {
+            Status::Fails | Status::NotChecked | Status::PartlyChecked => {
                 (Level::Error, format!("Make {command} pass first."))
             }
         };

@@ -152,7 +152,7 @@ impl ProgramArgs {
                 super::text::add_advice(&mut report, remedy, &results);
                 report.print(args.json)?;
                 return Ok(Err(if results.is_interrupted {
-                    ExitStatus::Truncated
+                    ExitStatus::Incomplete
                 } else {
                     ExitStatus::Failed
                 }));

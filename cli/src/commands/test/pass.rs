@@ -128,7 +128,7 @@ fn next_step(summary: &Summary<'_>) -> &'static str {
 /// Adds the last line of a pass.
 pub(super) fn add_verdict(report: &mut Report<()>, summary: &Summary<'_>) {
     let found = list(summary.with(Verdict::Found).map(|entry| entry.hazard.to_string()), NAMES);
-    if summary.test.is_replay() && !found.is_empty() {
+    if summary.test.is_replay() && !found.is_empty() && summary.verdict().0 == Level::Ok {
         return report.finding(
             Level::Warning,
             format!("the replay shows {found}, but that does not fail a test"),
@@ -145,11 +145,18 @@ pub(super) fn add_verdict(report: &mut Report<()>, summary: &Summary<'_>) {
         Some(coverage) => established_by_schedules(summary, coverage),
         None => established_by_faults(summary),
     };
-    let mut text = established.unwrap_or_else(|| "nothing has failed the test".to_owned());
-    if level != Level::Ok {
-        text += ", but the program is only partly checked";
+    let mut text = established.unwrap_or_else(|| "no error was found".to_owned());
+    if level == Level::Ok {
+        return report.finding(level, shown(&text), "");
     }
-    report.finding(level, shown(&text), "");
+    text += ", but the program is only partly checked";
+    let ways = summary.how_to_accept_gaps();
+    if ways.is_empty() {
+        return report.finding(level, shown(&text), "");
+    }
+    report.finding(level, shown(&format!("{text}. To accept that, add")), "");
+    // Code is never wrapped, so it can be copied.
+    ways.iter().for_each(|way| report.code(shown(way)));
 }
 
 /// Whether some of these hazards are clean, and each is either that, without any remark, or does not apply.

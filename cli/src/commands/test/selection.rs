@@ -135,6 +135,7 @@ impl Test {
             has_virtual_time: settings.virtual_time,
             growing: Growing {
                 patience: settings.virtual_time && settings.patience.is_none(),
+                watch: settings.patience.is_none(),
                 timeout: settings.virtual_time && settings.timeout.is_none(),
             },
             task: match settings.explore {

@@ -1,5 +1,6 @@
 //! The conclusion of a test, in order and in words. Text, JSON, JUnit and the page all show this.
 
+use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
@@ -197,6 +198,28 @@ impl<'a> Summary<'a> {
         status(self.headline)
     }
 
+    /// Whether the test has run to its end without an error, though perhaps with gaps.
+    pub(super) fn has_no_error(&self) -> bool {
+        matches!(self.headline, Headline::PartlyChecked | Headline::Passed)
+    }
+
+    /// How to accept what makes a test "Partly checked".
+    pub(super) fn how_to_accept_gaps(&self) -> Vec<String> {
+        let gaps = self.entries.iter().filter(|it| it.is_blind_spot);
+        let names = BTreeSet::from_iter(gaps.map(|entry| entry.hazard.name()));
+        let mut ways = Vec::new();
+        if !names.is_empty() {
+            ways.push(format!("--allow {}", Vec::from_iter(names).join(",")));
+        }
+        if let Some(described) = self.described.filter(|it| it.has_gap()) {
+            ways.push(format!(
+                "allow = [\"assumed_values\"] in [properties] of {}",
+                described.file
+            ));
+        }
+        ways
+    }
+
     /// Why a test without errors has not simply passed. Of several reasons, one that says what to add.
     pub(super) fn blind_spot(&self) -> Option<&Outcome> {
         let gaps = self.entries.iter().filter(|it| it.is_blind_spot).map(|entry| entry.outcome);
@@ -237,7 +260,7 @@ impl<'a> Summary<'a> {
         ];
         let count = |verdict| self.with(verdict).filter(|entry| is_counted(entry)).count();
         let counts = verdicts.into_iter().filter_map(|verdict| match count(verdict) {
-            1.. if verdict == Verdict::Found && self.status() == ExitStatus::Success => {
+            1.. if verdict == Verdict::Found && self.has_no_error() => {
                 Some(self.accepted_findings(is_counted))
             }
             count if verdict == Verdict::Found => {
@@ -362,13 +385,14 @@ impl<'a> Summary<'a> {
                 .into_iter()
                 .chain(super::refusal::failed_run(self.results))
                 .chain(self.results.output.clone());
-            case("undisturbed run", None, TestResult::Failed, reason, details.collect())
+            case("undisturbed run", None, TestResult::Error, reason, details.collect())
         });
         let hazards = self.entries.iter().map(|entry| {
             let Outcome { verdict, reason, hint, finding, .. } = entry.outcome;
             let result = match (verdict, entry.level()) {
                 (_, Level::Error) => TestResult::Failed,
                 (Verdict::Inconclusive, Level::Warning) => TestResult::Error,
+                _ if entry.is_blind_spot && self.has_no_error() => TestResult::Error,
                 (Verdict::Found | Verdict::Inconclusive, _) => TestResult::Warning,
                 (Verdict::NotChecked | Verdict::NotApplicable, _) => TestResult::Skipped,
                 (Verdict::Clean, _) => TestResult::Passed,
@@ -418,11 +442,7 @@ pub(super) fn share_fix(one: &Entry<'_>, other: &Entry<'_>) -> bool {
 }
 
 fn status(headline: Headline) -> ExitStatus {
-    match headline.exit_code() {
-        0 => ExitStatus::Success,
-        1 => ExitStatus::Failed,
-        _ => ExitStatus::Truncated,
-    }
+    ExitStatus::of(headline != Headline::Failed, headline != Headline::Passed)
 }
 
 fn level(headline: Headline) -> Level {

@@ -8,7 +8,6 @@ use serde::Serialize;
 
 use super::summary::{Entry, Summary, share_fix, verdict_of};
 use super::{pass, race, table};
-use crate::exit::ExitStatus;
 use crate::layout::printable_quote;
 use crate::report::{Level, Report, coloured, uncoloured};
 
@@ -22,7 +21,7 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
     if is_one_of_several {
         report.heading(1, format!("== {}", shown(&summary.test.title())));
     }
-    let has_passed = summary.status() == ExitStatus::Success;
+    let has_passed = summary.has_no_error();
     let shows_replayed_finding =
         summary.test.plans.len() == 1 && summary.with(Verdict::Found).next().is_some();
     if has_passed && !summary.args.verbose && !shows_replayed_finding {

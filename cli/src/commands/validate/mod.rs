@@ -143,7 +143,7 @@ fn run_suite(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failu
         let mut verdict = Report::new(());
         let text = match status {
             ExitStatus::Success => "the servers behaved as expected in every run",
-            ExitStatus::Truncated => "not every run was repeated",
+            ExitStatus::Incomplete => "not every run was repeated",
             ExitStatus::Failed | ExitStatus::Unsuitable => {
                 "the servers did not behave as expected; see above"
             }

@@ -207,7 +207,7 @@ fn a_lock_that_is_only_polled_is_asked_about() {
     run(&server, "SET prices~lock 1");
     let capture = Capture::start(&[&server.url()], &[&server]);
     deny_until_asked(&server, |_| assert!(server.query::<bool>(&["EXISTS", "prices~lock"])));
-    capture.interrupt().assert(3, &["no_ttl"], "prices~lock");
+    capture.interrupt().assert(1, &["no_ttl"], "prices~lock");
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn a_key_that_is_only_denied_is_asked_about_in_its_database() {
             Capture::start(&[&format!("{}?user=watch&pass=any", server.url())], &[&server]);
         deny_until_asked(&server, |token| assert!(!set(token, &["NX", "PX", "1000"])));
         let verdict = capture.interrupt();
-        verdict.assert(3, causes, text);
+        verdict.assert(if causes.is_empty() { 3 } else { 1 }, causes, text);
         assert_eq!(has_found_no_ttl(&verdict.saved), !causes.is_empty(), "{}", verdict.saved);
     }
 }

@@ -4,6 +4,8 @@ use std::fs;
 
 use leasehold_failures::{LockFailure, former, is_same_name};
 use leasehold_model::description::Description;
+use leasehold_sim::DescribedLock;
+use leasehold_world::{Scope, Settings};
 use serde_json::{Value, json};
 
 use super::compare::assert_read;
@@ -28,6 +30,16 @@ pub(super) fn readings(list: &Stored<'_>) {
         let has_hidden_names = reading["output"]["possible_findings"].get(0).is_some();
         let option = if has_hidden_names { " --show-tokens" } else { "" };
         let (code, output) = list.ask(&format!("{line}{option}"));
+        let mut reading = reading.clone();
+        if reading["code"] == 0 && code == 3 {
+            // That release passed a log which can hide a failure, or shows no lock.
+            assert!(
+                output["gaps"][0].is_string() || output["verdict"] == "no_locks_seen",
+                "{output}"
+            );
+            reading["code"] = json!(3);
+            reading["output"]["verdict"] = output["verdict"].clone();
+        }
         assert_eq!(reading["code"], code, "{output}");
         assert_read(&reading["output"], &output);
     }
@@ -54,8 +66,26 @@ pub(super) fn scopes_of_descriptions(list: &Stored<'_>) {
         eprintln!("  {path}");
         let text = fs::read_to_string(list.root.join(path)).unwrap();
         let description: Description = text.parse().unwrap();
-        assert_read(scope, &json!(description.with_faults()));
+        assert_read(scope, &json!(released_settings(&description)));
     }
+}
+
+/// The settings of a description in the releases, which assumed the best about pauses and the end
+/// of the work.
+fn released_settings(description: &Description) -> Settings {
+    let mut settings = description.with_faults();
+    settings.faults.pauses = description.with_listed_faults().faults.pauses;
+    settings.work_ends.take_if(|_| description.omits_end_of_work);
+    settings
+}
+
+/// The digest of the first seeds of a stored description, with the settings of its release.
+fn digest_of_description(list: &Stored<'_>, path: &str, seeds: u64) -> String {
+    let description: Description =
+        fs::read_to_string(list.root.join(path)).unwrap().parse().unwrap();
+    let scope = Scope::new(released_settings(&description)).unwrap();
+    let lock = DescribedLock { scope, skew: description.skew };
+    format!("{:016x}", lock.campaign(0..seeds, 1, &|_| true).digest)
 }
 
 /// Whether some list of [`scopes_of_descriptions`] has the file.
@@ -82,13 +112,12 @@ pub(super) fn digests(list: &Stored<'_>) {
         if line.contains("--client") {
             continue;
         }
-        // The paths in this list start at the folder of all releases.
-        let is_path = |word: &str| word.ends_with(".toml");
-        let words = line
-            .split(' ')
-            .map(|word| if is_path(word) { format!("../{word}") } else { word.into() });
-        let (_, simulated) = list.ask(&Vec::from_iter(words).join(" "));
-        assert_eq!(simulated["digest_hex"], digest, "{line}");
+        if let ["sim", path, "--seeds", seeds] = Vec::from_iter(line.split(' '))[..] {
+            let seeds = seeds.strip_prefix("0..").unwrap().parse().unwrap();
+            assert_eq!(digest_of_description(list, path, seeds), digest, "{line}");
+        } else {
+            assert_eq!(list.ask(line).1["digest_hex"], digest, "{line}");
+        }
     }
 }
 
@@ -96,8 +125,7 @@ pub(super) fn digests(list: &Stored<'_>) {
 pub(super) fn digests_of_descriptions(list: &Stored<'_>) {
     for row in list.text().lines().skip(1) {
         let (digest, name) = row.split_once(' ').unwrap();
-        let (_, simulated) = list.ask(&format!("sim ../1d794d2/{name} --seeds 0..50"));
-        assert_eq!(simulated["digest_hex"], digest, "{name}");
+        assert_eq!(digest_of_description(list, &format!("1d794d2/{name}"), 50), digest, "{name}");
     }
 }
 

@@ -46,5 +46,5 @@ fn results_of_the_complete_client_must_cover_what_their_release_simulated() {
     let merged = files.run("merge a.json");
     let gaps = merged.stdout.lines().filter_map(|line| line.split_once("NOT COVERED: "));
     let gaps: Vec<&str> = gaps.map(|(_, what)| what).collect();
-    assert_eq!((merged.code, gaps), (1, vec!["busy", "client checked after the faults"]));
+    assert_eq!((merged.code, gaps), (3, vec!["busy", "client checked after the faults"]));
 }

@@ -170,7 +170,11 @@ pub(super) fn description(file: &Stored<'_>) {
     }
     let cautions = [description.cautions(), description.allowed_cautions()].concat();
     for name in texts(&stored["found"]) {
-        assert!(cautions.iter().any(|caution| caution.text.contains(name)), "{name}");
+        let is_accepted = texts(&stored["properties"]["allow"]).any(|it| it == name);
+        assert!(
+            is_accepted || cautions.iter().any(|caution| caution.text.contains(name)),
+            "{name}"
+        );
     }
     for name in texts(&stored["properties"]["allow"]) {
         let is_allowed = match Property::stored_as(name) {

@@ -56,7 +56,7 @@ impl Store {
     }
 
     /// For a test with a check. `results` is its JSON, and `code` its exit code.
-    pub(crate) fn save_checked(self, name: &str, options: &[&str], code: i32, results: &Value) {
+    pub(crate) fn save_checked(self, name: &str, options: &[&str], results: &Value) {
         let files = (0..).map(|run| self.logs.path().join(format!("{run:03}.json")));
         let runs = files.map_while(|file| fs::read(file).ok());
         let runs: Vec<[Value; 2]> = runs.map(|run| serde_json::from_slice(&run).unwrap()).collect();
@@ -67,7 +67,6 @@ impl Store {
         let stored = json!({
             "options": options,
             "harness": harness,
-            "code": code,
             "summary": results["summary"],
             "runs": Vec::from_iter(runs),
         });

@@ -67,11 +67,14 @@ impl Judge<'_> {
         lines.extend(slow_commands.into_iter().flatten().map(|slow| (slow.mark, Meaning::Stalled)));
         let slow_clue =
             slow_commands.map(|slow| Clue::SlowCommand(slow.iter().map(Neighbour::name).collect()));
+        // A holder that could not reach its server is silent too.
+        let was_server_away = has_expired && gap.is_some_and(|gap| gap.mark.at >= last_write.at);
+        let expiry_clue = renewal_clue.or(was_server_away.then_some(Clue::ServerAway));
         let later = self.overwriter(copy).or_else(|| self.holder_during_refusals(copy).cloned());
         let incident = Incident {
             is_seen: self.is_failure_proved(failure) && self.is_cause_proved(copy, failure, cause),
-            lateness: (has_expired && renewal_clue.is_none()).then(|| self.lateness(copy, failure)),
-            clue: renewal_clue.or(slow_clue).or_else(|| self.other_clue(removal, second.is_some())),
+            lateness: (has_expired && expiry_clue.is_none()).then(|| self.lateness(copy, failure)),
+            clue: expiry_clue.or(slow_clue).or_else(|| self.other_clue(removal, second.is_some())),
             culprit: removal.and_then(|removal| removal.culprit.clone()),
             second_holder: second.map(|second| second.token.clone()),
             ..self.incident(cause, copy, &lines)
@@ -172,7 +175,11 @@ impl Judge<'_> {
         }
         let has_shrunk = copy.ttl < copy.full_ttl - copy.full_ttl / 10;
         let full_ttl_would_suffice = noticed - last_write < copy.full_ttl;
-        (has_shrunk && full_ttl_would_suffice).then_some((Clue::ShorterTtl, None))
+        // A holder may begin with a longer TTL on purpose. If it then falls out of its pace, no TTL is to blame.
+        let pace = copy.renewals.max;
+        let was_late = pace < copy.ttl && noticed - last_write > pace + pace / 2;
+        let has_kept_pace = copy.renewals.count == 0 || !was_late;
+        (has_shrunk && full_ttl_would_suffice && has_kept_pace).then_some((Clue::ShorterTtl, None))
     }
 
     /// Whether the server, and not the holder, is to blame for an expiry. Either the holder's command waited for a

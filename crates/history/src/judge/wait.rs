@@ -70,6 +70,7 @@ impl Judge<'_> {
             longest: length,
             holders_of_longest: wait.holders,
             silence: wait.silence.clone(),
+            longest_free: wait.free,
             may_be_merged: wait.shares_connection,
             ..Waits::one(end)
         });

@@ -48,6 +48,8 @@ pub(crate) struct Wait {
     /// The holder of that time, and the lines that show its grant, its last renewal and its end.
     silent_holder: Option<LeaseId>,
     pub(crate) lines_of_holder: [Option<Evidence>; 3],
+    /// The longest time without a holder that has come right before a try, or before the holder that denied it.
+    pub(crate) free: i64,
 }
 
 impl Wait {
@@ -213,8 +215,7 @@ impl History {
         let mut is_held = false;
         for holder in [earlier, current].into_iter().flatten() {
             let Some(held) = self.leases.all.get(holder) else { continue };
-            let ends = held.stored_copies().map(|copy| copy.gone_at.unwrap_or(copy.expires));
-            let Some(end) = ends.min().filter(|end| *end > wait.first.at) else { continue };
+            let Some(end) = end_of(held).filter(|end| *end > wait.first.at) else { continue };
             wait.holders = wait.holders.saturating_add(u32::from(wait.holder != Some(holder)));
             is_held |= now.at <= end;
             // A command without a token may be the holder's on any connection.
@@ -223,6 +224,9 @@ impl History {
             if wait.note_silence(silence, Some(holder)) {
                 wait.lines_of_holder = lines_of(held, now);
             }
+        }
+        if let Some(free) = key.holder.and_then(|holder| self.last_vacancy(holder, now.at)) {
+            wait.free = wait.free.max(free.end - free.start.max(wait.first.at));
         }
         let denials = lease.copies.iter().filter(|copy| !copy.was_stored).count();
         let voters = if key.slots.len() > 1 { self.voters() } else { 1 };
@@ -235,6 +239,16 @@ impl History {
         }
         wait.holder = key.holder;
         self.leases.all[id].wait = Some(wait);
+    }
+
+    /// The latest time in which the lock had no holder: since the lease of its `last` one, or else before that.
+    fn last_vacancy(&self, last: LeaseId, now: i64) -> Option<Range<i64>> {
+        let lease = self.leases.all.get(last)?;
+        if let Some(end) = end_of(lease).filter(|end| *end < now) {
+            return Some(end..now);
+        }
+        let start = lease.stored_copies().map(|copy| copy.first.at).min()?;
+        Some(end_of(self.leases.all.get(lease.predecessor?)?)?..start)
     }
 
     /// The longest part of a `time` in which a holder has not written its key, and its connections have sent nothing.
@@ -268,6 +282,11 @@ impl Wait {
         }
         self.silent_holder == holder
     }
+}
+
+/// When the first of its servers loses the key of a lease.
+fn end_of(lease: &Lease) -> Option<i64> {
+    lease.stored_copies().map(|copy| copy.gone_at.unwrap_or(copy.expires)).min()
 }
 
 /// The lines that show a holder's grant, its last renewal, and its end if that has come by `now`.

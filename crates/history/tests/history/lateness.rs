@@ -69,3 +69,27 @@ fn an_advised_ttl_would_have_sufficed() {
     });
     assert_eq!(advised, [true, true, false, false, false]);
 }
+
+#[test]
+fn a_holder_is_not_blamed_for_a_silence_in_which_its_server_was_away() {
+    for comeback in ["3000 a renew!", "3000 a unlock!", "2500 b lock; 3000 a renew!"] {
+        for is_away in [false, true] {
+            let reconnection = if is_away { "OK; " } else { "" };
+            let finding = &named(&format!("{RENEWED}; {reconnection}{comeback}")).findings[0];
+            let text = advice(finding.cause, &[finding]);
+            assert_eq!(text.contains("why the server was away"), is_away, "{comeback}: {text}");
+            assert_eq!(text.contains("Renewals came every"), !is_away, "{comeback}: {text}");
+        }
+    }
+}
+
+#[test]
+fn the_first_ttl_does_not_change_the_cause_of_a_pause() {
+    for comeback in ["2500 a renew!", "2500 a unlock!", "2200 b lock; 2500 a renew!"] {
+        let cause = |first_ttl| {
+            let steps = RENEWED.replace("a lock", &format!("a SET k $ NX PX {first_ttl}"));
+            named(&format!("{steps}; {comeback}")).findings[0].cause
+        };
+        assert_eq!([2_000, 5_000, 60_000].map(cause), [cause(1_000); 3], "{comeback}");
+    }
+}

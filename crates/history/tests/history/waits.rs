@@ -347,3 +347,16 @@ fn an_option_that_is_not_followed_makes_the_result_unexplained() {
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
+
+#[test]
+fn the_time_in_which_a_waiter_leaves_the_lock_free_is_counted() {
+    for (steps, free_ms) in [
+        ("500 a unlock; 501 b BLPOP signal 2; 1900 b lock", 1_400),
+        ("1900 b lock", 900),
+        ("300 a unlock; 400 c lock; 500 c unlock; 900 b lock", 400),
+        ("500 a unlock; 500 b lock", 0),
+    ] {
+        let report = named(&format!("0 a lock; 100 b lock; {steps}; 2000 b unlock"));
+        assert_eq!(report.keys[0].all_waits.longest_free, free_ms * 1_000, "{steps}");
+    }
+}

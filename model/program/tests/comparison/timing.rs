@@ -61,6 +61,7 @@ fn waiting_work(fields: &[(&'static str, &str)]) -> File {
         ("lifecycle.work_ends", "'on_failure'"),
         ("calls.work_during_renewal", "'waits'"),
         ("calls.late_reply", "'rejected'"),
+        ("properties.allow", "['works_after_pause', 'holder_in_between']"),
     ];
     file.0.extend(waits.iter().chain(fields).map(|(field, value)| (*field, (*value).to_owned())));
     file

@@ -182,7 +182,7 @@ async function search(settings, { fix, earlier = [], hasTrace = false }) {
  * @param {number | undefined} seedCount
  * @returns {[headline: string, detail: string]}
  */
-function conclusion({ status, lock, unchecked, findings, has_assumptions }, seedCount) {
+function conclusion({ status, lock, unchecked, findings }, seedCount) {
   const warnings = findings.filter(({ severity }) => severity === "warning").length;
   const limits = warnings > 0 ? `, with ${counted(warnings, "known limit")} of the library (below)` : "";
   switch (status) {
@@ -195,13 +195,15 @@ function conclusion({ status, lock, unchecked, findings, has_assumptions }, seed
         "No verdict.",
         `A search stopped at the limit of states, so violations may be missing. ${waysOn()}`,
       ];
+    case "partly_checked":
+      return [`Partly checked${limits}.`, `No error was found, but see the warnings below. ${lock}`];
     case "passes":
       return seedCount
         ? [
             `No failure in ${counted(seedCount, "seed")}${limits}.`,
             `Seeds are samples; Check tries every order of events. ${lock}`,
           ]
-        : [`${has_assumptions ? "Partly checked" : "Passes"}${limits}.`, lock];
+        : [`Passes${limits}.`, lock];
   }
 }
 

@@ -33,9 +33,8 @@ export interface Progress {
 }
 
 export interface Outcome {
-  status: "fails" | "not_checked" | "incomplete" | "passes";
+  status: "fails" | "not_checked" | "incomplete" | "partly_checked" | "passes";
   lock: string;
-  has_assumptions: boolean;
   findings: Finding[];
   cautions: { name: string; line: number; text: string }[];
   unchecked: string[];

@@ -11,7 +11,6 @@ mod explore;
 mod first_run;
 mod follow_ups;
 mod incidental;
-mod late_renewer;
 mod next_run;
 mod optional;
 pub(crate) mod parallel;
@@ -211,13 +210,6 @@ impl<'a> Campaign<'a> {
         proof::withdraw_guesses(results, &self.options.allowed);
         let unplayed = self.record_early_end(results).unwrap_or_else(|| nothing_to_play(results));
         self.add_missing_outcomes(&unplayed, results);
-        // "Inconclusive" gives exit code 3. A program that passes all else must not get that for this one warning.
-        if let Some(outcome) = results.outcomes.get_mut(&(Hazard::ReadBeforeLock, Scope::Program))
-            && outcome.verdict == Verdict::Inconclusive
-            && !results.is_interrupted
-        {
-            *outcome = Outcome::out_of_reach(outcome.reason.clone());
-        }
     }
 
     /// If `--fail-fast` or the user has ended the test early, records that, and returns the outcome of the hazards

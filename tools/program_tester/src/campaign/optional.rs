@@ -1,11 +1,22 @@
 //! Optional scenarios, which play faults at further moments. They can find any hazard, but cannot make one clean.
 
-use super::choice::first;
+use super::choice::{at_work, first};
 use super::scenarios::{Planner, Scenario, at_attempt};
-use crate::{Fault, Hazard, Outcome, Plan, Role, Step};
+use crate::{Fault, Hazard, Lock, Outcome, Plan, Role, Step};
 
 /// So many later keys of a group are denied at most.
 const LATER_KEYS: usize = 7;
+
+/// The plan for one copy in which no refused renewal can stop the work, if `plan` only pauses the holder of a lock that
+/// is renewed.
+///
+/// A job without a deadline stops only when a renewal is refused. After a pause, that renewal is mostly overdue, so the
+/// job stops at once. It works on beside the next holder only if the answer is slow.
+pub(super) fn with_late_renewer(lock: &Lock, plan: &Plan) -> Option<Plan> {
+    let [pause @ Step { fault: Fault::Pause, copy: 0, .. }] = plan.steps[..] else { return None };
+    let unanswered = Step::first(Fault::Partition, Role::Renew);
+    lock.is_renewed().then(|| Plan::alone(plan.skip, &[pause, unanswered]))
+}
 
 impl Planner<'_> {
     /// Adds an optional scenario, unless another scenario already begins with the same plan.
@@ -30,6 +41,12 @@ impl Planner<'_> {
         ));
         if lock.ttl.is_none() || self.program.expires_in_time().is_err() {
             return;
+        }
+        for choice in at_work(lock, self.profile.work.time_to_notice()) {
+            let pause = Plan::alone(choice.skip, &[choice.step(Fault::Pause, Role::Work)]);
+            if let Some(plan) = with_late_renewer(lock, &pause) {
+                self.add_optional(plan);
+            }
         }
         for skip in Vec::from_iter(self.later_leases().into_iter().map(|(skip, _)| skip)) {
             self.add_optional(Plan::alone(skip, &[Step::first(Fault::Pause, Role::Work)]));

@@ -42,7 +42,6 @@ impl Campaign<'_> {
         }
         self.confirm_incidental_findings(profile, &undisturbed, &scenarios, &mut tallies);
         self.report_scenarios(&scenarios, &tallies, &stale_rivals, results);
-        self.confirm_with_late_renewer(profile, &scenarios, &tallies, results);
         self.report_undisturbed(&undisturbed, results);
         report_cells(&scenarios, &tallies, results);
     }

@@ -4,7 +4,7 @@
 //! fencing token makes the storage reject the holder's writes. And its key is old, so it may not keep the program out.
 
 use super::Campaign;
-use super::late_renewer::with_late_renewer;
+use super::optional::with_late_renewer;
 use super::parallel::in_parallel;
 use super::scenarios::Scenario;
 use super::tally::{ROUNDS, Tally};
@@ -99,6 +99,10 @@ impl Campaign<'_> {
                 Succession::Spoilt => tally.leave_open(hazard, spoilt_succession()),
                 // A program that is fenced after a pause may be fenced after this fault too, so it is not accused.
                 Succession::Unknown => match after_pause() {
+                    // The successor has stopped the holder before the plan's fault after the pause was due.
+                    Succession::HolderStops if finding.plan.has(Fault::Pause) => {
+                        tally.acquit(hazard, STOPPED_BY_SUCCESSOR);
+                    }
                     Succession::HolderStops => {
                         tally.leave_open(hazard, Outcome::out_of_reach(ONLY_STOPPED_AFTER_PAUSE));
                     }

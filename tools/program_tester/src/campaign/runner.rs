@@ -98,7 +98,8 @@ impl<'a> Runner<'a> {
     /// See [`Profile::long_watch`]. A `--timeout` that the user has given must leave time for the rest of the run.
     pub(crate) fn long_watch(&self) -> Option<Micros> {
         let longest = if self.growing.timeout { Micros::MAX } else { self.timeout / 2 };
-        self.growing.patience.then(|| limits::LONG_WATCH.min(longest))
+        let watch = if self.growing.patience { limits::VIRTUAL_WATCH } else { limits::LONG_WATCH };
+        self.growing.watch.then(|| watch.min(longest))
     }
 
     pub(crate) fn timeout(&self) -> Micros {

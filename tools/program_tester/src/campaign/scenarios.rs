@@ -59,6 +59,8 @@ impl Scenario {
             // Most optional scenarios look for work without a lease, under whichever name.
             wanted.push(if plan.has(Fault::LongHold) {
                 Hazard::RenewalAfterOwnRelease
+            } else if plan.has(Fault::Pause) && plan.has(Fault::Partition) {
+                Hazard::WorksAfterPause
             } else {
                 Hazard::WorksAfterExpiry
             });

@@ -281,7 +281,7 @@ impl Judged {
 }
 
 fn conclusion_lines(headline: Headline) -> String {
-    format!("\n# Conclusion\n{}, exit code {}", headline.words(), headline.exit_code())
+    format!("\n# Conclusion\n{}", headline.words())
 }
 
 fn verdict_lines(results: &Results) -> Vec<String> {

@@ -83,6 +83,7 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
         duration: logs.iter().map(Log::cut).max().unwrap_or(0),
         patience: hints.patience,
         long_watch: hints.long_watch,
+        has_virtual_time: hints.has_virtual_time,
         servers: hints.servers,
         lead: logs
             .iter()

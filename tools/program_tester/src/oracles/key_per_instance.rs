@@ -4,6 +4,7 @@
 //! - **Held** if one copy has kept the other out, or if copies cannot meet and a key recurs. That needs no further run.
 //! - **Unknown** if each run has other keys, and two copies cannot meet.
 
+use leasehold_history::Severity;
 use leasehold_history::words::list;
 
 use super::requirements::{Aim, Program, checkable};
@@ -39,8 +40,11 @@ impl Oracle for KeyPerInstance {
         Vec::from_iter(run.own_keys().map(|(first, second)| {
             let keys = list([first.clone(), second.key.clone()], 2);
             let text = format!("two copies locked {keys}, and each run has other keys");
-            Violation::new(Hazard::KeyPerInstance, second.from, &second.key, text)
-                .on(Basis::Requests)
+            let violation = Violation::new(Hazard::KeyPerInstance, second.from, &second.key, text);
+            // Tests choose random keys on purpose, so that they do not disturb each other.
+            let severity =
+                if run.profile.is_suite { Severity::Warning } else { violation.severity };
+            Violation { severity, ..violation }.on(Basis::Requests)
         }))
     }
 }

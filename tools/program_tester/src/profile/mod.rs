@@ -50,9 +50,12 @@ pub struct Profile {
     pub(crate) data_nodes: BTreeSet<usize>,
     /// How long the program gets to give up on a lock that it cannot have.
     pub(crate) patience: Micros,
-    /// For how long one denied copy is watched in place of that, where waiting is cheap.
+    /// For how long one denied copy is watched in place of that.
     #[serde(default)]
     pub(crate) long_watch: Option<Micros>,
+    /// Whether the runs have a virtual clock.
+    #[serde(default)]
+    pub(crate) has_virtual_time: bool,
     /// The length of the longest undisturbed run.
     pub(crate) duration: Micros,
     /// How long the program took at most until its first request on a key.

@@ -1,4 +1,4 @@
-//! What a test comes to: its headline, and with that its exit code.
+//! What a test comes to: its headline.
 
 use leasehold_history::Severity;
 
@@ -45,14 +45,6 @@ impl Headline {
             Headline::Interrupted => "Interrupted",
             Headline::PartlyChecked => "Partly checked",
             Headline::Passed => "Passed",
-        }
-    }
-
-    pub fn exit_code(self) -> u8 {
-        match self {
-            Headline::Failed | Headline::NothingChecked => 1,
-            Headline::Inconclusive | Headline::Interrupted => 3,
-            Headline::PartlyChecked | Headline::Passed => 0,
         }
     }
 }
@@ -146,7 +138,7 @@ fn assessment<'a>(
         || policy.plans > 1;
     let is_blind_spot = match outcome.verdict {
         Verdict::NotChecked | Verdict::Clean if outcome.is_in_doubt => !is_allowed,
-        Verdict::NotChecked => is_central(results, hazard, outcome),
+        Verdict::NotChecked => !is_allowed && is_central(results, hazard, outcome),
         // The user's check has failed, even if that is only a warning.
         Verdict::Found if hazard.is_users_check() => !is_allowed,
         Verdict::Found | Verdict::Inconclusive | Verdict::Clean | Verdict::NotApplicable => false,

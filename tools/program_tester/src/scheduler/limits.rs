@@ -8,9 +8,11 @@ const LONGEST_TTL: Micros = 600 * SECOND;
 /// Patience grows to this many TTLs. For a TTL of two seconds, that is its default in real time.
 const TTLS_OF_PATIENCE: Micros = 5;
 const TTLS_OF_TIMEOUT: Micros = 30;
-/// For how long one denied copy is watched, if patience grows.
-pub(crate) const LONG_WATCH: Micros = 600 * SECOND;
-/// Beyond its patience, that watch ends once its run has had this much time that the clock could not skip.
+/// For how long one denied copy is watched, unless the user has given `--patience`.
+pub(crate) const LONG_WATCH: Micros = 60 * SECOND;
+/// The same in virtual time.
+pub(crate) const VIRTUAL_WATCH: Micros = 600 * SECOND;
+/// Beyond its patience, a watch in virtual time ends once its run has had this much time that the clock could not skip.
 pub(crate) const COST_OF_WATCH: Micros = 2 * SECOND;
 
 /// The limits that grow. Those that the user has given do not.
@@ -18,6 +20,8 @@ pub(crate) const COST_OF_WATCH: Micros = 2 * SECOND;
 pub struct Growing {
     /// [`Options::patience`](crate::Options::patience).
     pub patience: bool,
+    /// For how long one denied copy is watched.
+    pub watch: bool,
     /// [`Options::timeout`](crate::Options::timeout).
     pub timeout: bool,
 }

@@ -288,14 +288,14 @@ fn a_busy_machine_is_named_and_does_not_change_what_the_commands_show() {
 fn an_error_that_no_field_states_stays_in_the_file() {
     let text = learned(with(Mistake::OnlyEvalsha), 1, Library::Custom).unwrap().text;
     assert!(text.contains("\nfound = [\"needs_script_cache\"]"), "{text}");
-    assert!(text.parse::<Description>().unwrap().has_gaps());
+    assert!(text.parse::<Description>().unwrap().has_uncovered_claims());
 }
 
 #[test]
 fn a_file_can_list_every_hazard() {
     let names = Vec::from_iter(linked::Hazard::iter().map(|hazard| hazard.name()));
     let text = format!("library = 'custom'\nttl = '8s'\nfound = {names:?}");
-    assert!(text.parse::<Description>().unwrap().has_gaps());
+    assert!(text.parse::<Description>().unwrap().has_uncovered_claims());
 }
 
 #[test]

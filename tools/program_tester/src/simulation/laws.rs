@@ -42,7 +42,7 @@ impl Seen {
 
     /// Whether this result has the failure of another, with its severity and its exit code.
     fn keeps(&self, other: &Seen) -> bool {
-        let fails = |it: &Seen| it.headline.exit_code() == Headline::Failed.exit_code();
+        let fails = |it: &Seen| it.headline <= Headline::NothingChecked;
         self.is_found >= other.is_found
             && self.is_error >= other.is_error
             && fails(self) >= fails(other)

@@ -211,10 +211,10 @@ fn a_held_request_shows_a_read_before_the_lock() {
 }
 
 #[test]
-fn a_held_first_attempt_acquits_a_copy_that_then_overwrites_nothing() {
+fn a_held_first_attempt_does_not_acquit_a_copy_that_then_writes_nothing() {
     let tested = Program::new("load, lock, if 0 store, if 1 store, unlock").test("attempt");
     tested.has_run("hold the first attempt", &["A held", "let go (Ended)", "Decided"]);
-    assert_eq!(tested.outcome(Hazard::ReadBeforeLock).verdict, Verdict::Clean);
+    assert!(tested.outcome(Hazard::ReadBeforeLock).is_in_doubt);
 }
 
 #[test]

@@ -37,7 +37,7 @@ pub(super) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
     match verdict {
         Verdict::Passed => Ok(ExitStatus::Success),
         Verdict::Failed | Verdict::Unchecked => Ok(ExitStatus::Failed),
-        Verdict::Truncated => Ok(ExitStatus::Truncated),
+        Verdict::Truncated => Ok(ExitStatus::Incomplete),
         Verdict::Undecided => Err(Failure::Server(
             "the run could not be completed; check the connection to the servers, and try again"
                 .to_owned(),

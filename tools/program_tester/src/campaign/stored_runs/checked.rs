@@ -12,8 +12,7 @@ use crate::{Conclusion, Harness, Log, Options, Order, Plan, Player, Policy, Prog
 struct CheckedTest {
     options: Vec<String>,
     harness: Harness,
-    /// What the command has exited with, and its first line.
-    code: u8,
+    /// The first line of the result.
     summary: String,
     runs: Mutex<Vec<CheckedRun>>,
     /// The schedules that were asked for.
@@ -69,7 +68,7 @@ impl CheckedTest {
         }
         lines.extend(verdict_lines(results));
         let Conclusion { headline, .. } = Conclusion::of(results, Policy::default(), None);
-        assert!(headline.exit_code() == self.code && self.summary.starts_with(headline.words()));
+        assert!(self.summary.starts_with(headline.words()));
         lines.push(conclusion_lines(headline));
         lines.join("\n") + "\n"
     }

@@ -48,9 +48,8 @@ fn requiring(required: Required, results: &Results) -> Headline {
 }
 
 #[test]
-fn only_a_pass_exits_with_0_and_an_open_test_has_a_code_of_its_own() {
+fn the_worst_headline_comes_first() {
     let all = [Failed, NothingChecked, Inconclusive, Interrupted, PartlyChecked, Passed];
-    assert_eq!(all.map(Headline::exit_code), [1, 1, 3, 3, 0, 0]);
     assert!(all.is_sorted());
 }
 

@@ -64,7 +64,8 @@ impl Faults {
         let latest_fault = self.copies[0].cursor.latest.map_or(0, |(_, at)| at);
         let is_past = |end: Micros| run.has_had(end - latest_fault, latest_fault);
         let cost = run.now() - run.skipped - self.play.profile.lead;
-        let is_watched = self.copies[0].cursor.latest.is_some() && cost < COST_OF_WATCH;
+        let is_affordable = !self.play.profile.has_virtual_time || cost < COST_OF_WATCH;
+        let is_watched = self.copies[0].cursor.latest.is_some() && is_affordable;
         let watch = self.play.long_watch().filter(|_| is_watched);
         let beyond_patience = watch.map_or(0, |time| time - self.play.profile.patience);
         is_past(self.deadline(state.connected) + beyond_patience)
