@@ -31,6 +31,7 @@ pub(super) fn readings(list: &Stored<'_>) {
         let option = if has_hidden_names { " --show-tokens" } else { "" };
         let (code, output) = list.ask(&format!("{line}{option}"));
         let mut reading = reading.clone();
+        make_endless_keys_errors(&mut reading["output"]);
         if reading["code"] == 0 && code == 3 {
             // That release passed a log which can hide a failure, or shows no lock.
             assert!(
@@ -42,6 +43,19 @@ pub(super) fn readings(list: &Stored<'_>) {
         }
         assert_eq!(reading["code"], code, "{output}");
         assert_read(&reading["output"], &output);
+    }
+}
+
+/// The releases only warned of a key without a TTL that keeps others out.
+fn make_endless_keys_errors(output: &mut Value) {
+    let findings = output.get_mut("findings").and_then(Value::as_array_mut);
+    let mut more = 0;
+    for finding in findings.into_iter().flatten().filter(|it| it["cause"] == "no_ttl") {
+        finding["severity"] = json!("error");
+        more += finding["count"].as_u64().unwrap();
+    }
+    if more > 0 {
+        output["failures"] = json!(output["failures"].as_u64().unwrap() + more);
     }
 }
 
