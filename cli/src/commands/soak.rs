@@ -48,13 +48,14 @@ pub(crate) fn run(args: &SoakArgs) -> Result<ExitStatus, Failure> {
 
 /// Runs the soak and prints its report. Also returns that as Markdown.
 pub fn run_soak(args: &SoakArgs) -> Result<(ExitStatus, String), Failure> {
+    // A signal before its handler would leave the folder behind.
+    let stop = stop_on_signal();
     let temporary = tempfile::tempdir();
     let temporary =
         temporary.map_err(|error| Failure::Write { path: std::env::temp_dir(), error })?;
     let directory = args.save.clone().unwrap_or(temporary.path().to_owned());
     let failed = |error| Failure::Write { path: directory.clone(), error };
     std::fs::create_dir_all(&directory).map_err(failed)?;
-    let stop = stop_on_signal();
     let bar = bar(args.duration.as_secs(), "{bar:10} {pos}/{len} s  {time}", args.json);
     let soak = Soak {
         duration: args.duration,
