@@ -16,7 +16,7 @@ const PORTS: &str = "LEASEHOLD_FRESH_PORTS";
 #[derive(Clone)]
 pub(crate) enum FreshServers {
     All,
-    /// Those on these ports of this machine.
+    /// Only the servers that listen on these local ports are fresh.
     Local(Vec<u16>),
 }
 

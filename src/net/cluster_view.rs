@@ -18,7 +18,7 @@ pub(crate) struct ClusterView {
     pub(crate) is_of_replica: bool,
     /// The primaries that own slots, sorted. One string, because views are compared often.
     primaries: String,
-    /// Their number, and so that of the witnesses of the server that has replied.
+    /// The number of primaries that own slots. They are the witnesses of the replying server.
     pub(crate) witnesses: usize,
     /// The primaries that the cluster has declared dead. The replying server may already have voted for a successor.
     failed: Vec<String>,

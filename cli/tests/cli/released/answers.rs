@@ -33,7 +33,7 @@ pub(super) fn readings(list: &Stored<'_>) {
         let mut reading = reading.clone();
         make_endless_keys_errors(&mut reading["output"]);
         if reading["code"] == 0 && code == 3 {
-            // That release passed a log which can hide a failure, or shows no lock.
+            // Earlier releases exited with 0 for a log that can hide a failure, or shows no lock.
             assert!(
                 output["gaps"][0].is_string() || output["verdict"] == "no_locks_seen",
                 "{output}"

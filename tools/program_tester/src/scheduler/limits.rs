@@ -10,7 +10,7 @@ const TTLS_OF_PATIENCE: Micros = 5;
 const TTLS_OF_TIMEOUT: Micros = 30;
 /// For how long one denied copy is watched, unless the user has given `--patience`.
 pub(crate) const LONG_WATCH: Micros = 60 * SECOND;
-/// The same in virtual time.
+/// For how long one denied copy is watched in virtual time, without `--patience`.
 pub(crate) const VIRTUAL_WATCH: Micros = 600 * SECOND;
 /// Beyond its patience, a watch in virtual time ends once its run has had this much time that the clock could not skip.
 pub(crate) const COST_OF_WATCH: Micros = 2 * SECOND;
